@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { asList, asObject, asText, type Json, type JsonObject } from '../../packages/skein/src/base/json.ts';
+import { asList, asObject, asText, type Json, type JsonObject } from '../../packages/skein/src/base/text/json.ts';
 import { ProjectFolder } from '../../packages/skein/src/compose/testing.ts';
 import { composeDirectory } from '../support/compose.ts';
 import { at } from '../support/json.ts';

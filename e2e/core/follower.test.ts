@@ -9,7 +9,7 @@ import { createRouter } from '../../packages/skein/src/api/router.ts';
 import { allRoutes } from '../../packages/skein/src/api/routes/index.ts';
 import type { Engine, Route } from '../../packages/skein/src/api/types.ts';
 import { readUrl } from '../../packages/skein/src/api/url.ts';
-import { asList, asObject, asText, type Json } from '../../packages/skein/src/base/json.ts';
+import { asList, asObject, asText, type Json } from '../../packages/skein/src/base/text/json.ts';
 import { isLocked } from '../../packages/skein/src/swarm/keys/index.ts';
 import { type Answer, callApi } from '../support/api.ts';
 import { eventually } from '../support/cluster.ts';

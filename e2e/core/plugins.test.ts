@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { allProcesses, commandLineOf, processFile } from '../../packages/skein/src/base/processes.ts';
+import { allProcesses, commandLineOf, processFile } from '../../packages/skein/src/base/host/processes.ts';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { cutPower } from '../support/power-cut.ts';

@@ -7,7 +7,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasEnded } from '../../packages/skein/src/base/processes.ts';
+import { hasEnded } from '../../packages/skein/src/base/host/processes.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { changeVersion, commandOf } from '../support/upgrade.ts';
 

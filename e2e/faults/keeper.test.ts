@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PeerInfo } from '@skein/gossip';
-import { hasEnded } from '../../packages/skein/src/base/processes.ts';
+import { hasEnded } from '../../packages/skein/src/base/host/processes.ts';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster } from '../support/cluster.ts';

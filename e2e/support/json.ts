@@ -1,5 +1,5 @@
 /** Reads answers whose shape is the subject of the test. */
-import type { Json } from '../../packages/skein/src/base/json.ts';
+import type { Json } from '../../packages/skein/src/base/text/json.ts';
 
 /** @returns the value at a path of keys, or undefined if any of them is missing. */
 export function at(value: Json | undefined, ...path: readonly string[]): Json | undefined {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { allProcesses, processLink, signalProcess } from '../../packages/skein/src/base/processes.ts';
+import { allProcesses, processLink, signalProcess } from '../../packages/skein/src/base/host/processes.ts';
 import { labCgroups } from '../../packages/skein/src/lab/processes.ts';
 import type { Cluster } from './cluster.ts';
 

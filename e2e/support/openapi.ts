@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { parse } from 'yaml';
 import type { Route } from '../../packages/skein/src/api/types.ts';
-import { asList, asObject, type Json } from '../../packages/skein/src/base/json.ts';
+import { asList, asObject, type Json } from '../../packages/skein/src/base/text/json.ts';
 import type { Answer } from './api.ts';
 import { at } from './json.ts';
 

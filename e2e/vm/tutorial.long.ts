@@ -1,7 +1,7 @@
 /** Follows docs/start/servers.md on a laptop, from three servers as people rent them to an upgrade. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { findProgram } from '../../packages/skein/src/base/find-program.ts';
+import { findProgram } from '../../packages/skein/src/base/host/find-program.ts';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { condaProgram } from '../support/conda.ts';
 import { commandsOf, fileOf, followGuide, type GuideRunner } from '../support/guide.ts';

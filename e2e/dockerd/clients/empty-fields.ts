@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import type { TestContext } from 'node:test';
 import { withField } from '../../../packages/skein/src/api/testing/fields.ts';
-import { asList, asObject, asText, type Json } from '../../../packages/skein/src/base/json.ts';
+import { asList, asObject, asText, type Json } from '../../../packages/skein/src/base/text/json.ts';
 import { callApi } from '../../support/api.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';

@@ -1,7 +1,7 @@
 /** One of the two engines that e2e/dockerd/clients.test.ts compares. */
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
-import { asText, type Json } from '../../../packages/skein/src/base/json.ts';
+import { asText, type Json } from '../../../packages/skein/src/base/text/json.ts';
 import { type Answer, callApi } from '../../support/api.ts';
 import type { Cluster } from '../../support/cluster.ts';
 import { type DockerdVersion, dockerdSocket, startDockerd } from '../../support/dockerd.ts';

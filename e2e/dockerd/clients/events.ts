@@ -1,6 +1,6 @@
 /** The events of a container's life. */
 
-import { asObject, asText, type Json } from '../../../packages/skein/src/base/json.ts';
+import { asObject, asText, type Json } from '../../../packages/skein/src/base/text/json.ts';
 import { eventually } from '../../support/cluster.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';

@@ -1,6 +1,6 @@
 /** Requests to the routes of images that an engine should reject, and the `changes` of a commit. None needs a registry. */
 import { isDeepStrictEqual } from 'node:util';
-import { asText } from '../../../packages/skein/src/base/json.ts';
+import { asText } from '../../../packages/skein/src/base/text/json.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';
 import { type Engine, isolated } from './engine.ts';

@@ -1,5 +1,5 @@
 /** Requests for networks that an engine should reject or accept, and what it shows of links. */
-import { asList } from '../../../packages/skein/src/base/json.ts';
+import { asList } from '../../../packages/skein/src/base/text/json.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';
 import { type Engine, sleeper } from './engine.ts';

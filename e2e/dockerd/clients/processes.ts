@@ -1,7 +1,7 @@
 /** The input and output of processes, and the states that clients see. */
 
 import assert from 'node:assert/strict';
-import { asList, asObject, asText } from '../../../packages/skein/src/base/json.ts';
+import { asList, asObject, asText } from '../../../packages/skein/src/base/text/json.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';
 import { type Engine, isolated } from './engine.ts';

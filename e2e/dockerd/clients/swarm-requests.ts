@@ -1,6 +1,6 @@
 /** Invalid requests for the routes of the swarm and the system. `requests.ts` has those for the others. */
 
-import { asText } from '../../../packages/skein/src/base/json.ts';
+import { asText } from '../../../packages/skein/src/base/text/json.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';
 import type { Engine } from './engine.ts';

@@ -1,6 +1,6 @@
 /** API 1.52, which dockerd 26.1 does not speak. The expected values are from moby's api/docs/CHANGELOG.md and v1.52.yaml. */
 import assert from 'node:assert/strict';
-import { asList, asObject, type Json } from '../../../packages/skein/src/base/json.ts';
+import { asList, asObject, type Json } from '../../../packages/skein/src/base/text/json.ts';
 import { callApi } from '../../support/api.ts';
 import { at } from '../../support/json.ts';
 import { type Engine, sleeper } from './engine.ts';

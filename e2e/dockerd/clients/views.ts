@@ -1,6 +1,6 @@
 /** What `inspect` and lists show of a container's options and health. */
 
-import { asList } from '../../../packages/skein/src/base/json.ts';
+import { asList } from '../../../packages/skein/src/base/text/json.ts';
 import { eventually } from '../../support/cluster.ts';
 import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';

@@ -1,6 +1,6 @@
 /** The state of a host in its kernel and on its disk, to compare before and after. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { allProcesses, processFile, processLink } from '../../../packages/skein/src/base/processes.ts';
+import { allProcesses, processFile, processLink } from '../../../packages/skein/src/base/host/processes.ts';
 import type { Cluster } from '../../support/cluster.ts';
 
 /** @returns a sorted list of a host's namespaces, links, nft tables, mounts and container processes. */

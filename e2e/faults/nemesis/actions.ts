@@ -1,7 +1,12 @@
 /** Faults that heal by themselves, and what users do meanwhile. A seed plans a round of both. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../packages/gossip/src/simulation/seeded-random.ts';
-import { allProcesses, processFile, processLink, signalProcess } from '../../../packages/skein/src/base/processes.ts';
+import {
+  allProcesses,
+  processFile,
+  processLink,
+  signalProcess,
+} from '../../../packages/skein/src/base/host/processes.ts';
 import type { Cluster } from '../../support/cluster.ts';
 import { cutPower } from '../../support/power-cut.ts';
 import { type Application, addressOf, create, hosts } from './application.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempDisposableSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { allProcesses, livenessOf, processFile } from '../../../packages/skein/src/base/processes.ts';
+import { allProcesses, livenessOf, processFile } from '../../../packages/skein/src/base/host/processes.ts';
 import { type Cluster, eventually } from '../../support/cluster.ts';
 import { layerOf, programFiles, writeImages, writeLayer } from '../../support/images.ts';
 import { writeUbuntuRootfs } from '../../support/ubuntu.ts';

@@ -1,7 +1,7 @@
 /** Checks the swarm after a round of faults, and measures its processes and kernel objects. */
 import assert from 'node:assert/strict';
 import type { ClusterVolumes, Service, SwarmNode, Task } from '../../../packages/skein/src/base/engine-api/index.ts';
-import { processEntries, processFile } from '../../../packages/skein/src/base/processes.ts';
+import { processEntries, processFile } from '../../../packages/skein/src/base/host/processes.ts';
 import { callApi } from '../../support/api.ts';
 import type { Cluster } from '../../support/cluster.ts';
 import { hostState } from '../leftovers/host-state.ts';

@@ -1,6 +1,6 @@
 /** Reads the JSON of requests as Go's encoding/json does, with limits on its depth and size. */
 import { errorText, type SkeinError } from '../base/index.ts';
-import { parseExactJson } from '../base/json-text.ts';
+import { parseExactJson } from '../base/text/json-text.ts';
 import { invalid } from './errors.ts';
 
 export type JsonObject = { [key: string]: unknown };

@@ -7,7 +7,7 @@ import { type Duplex, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RpcError, SkeinError, withTimeout } from '../base/index.ts';
-import { retryMs } from '../base/retry.ts';
+import { retryMs } from '../base/time/retry.ts';
 import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
 import type { RequestBody } from './body.ts';

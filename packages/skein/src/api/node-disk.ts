@@ -1,7 +1,7 @@
 /** Measures and prunes this node's disk for a manager. docs/internals/protocols.md describes the messages. */
 import * as z from 'zod';
-import { diskSpace } from '../base/disk-space.ts';
 import type { DiskSizes, Pruned } from '../base/engine-api/index.ts';
+import { diskSpace } from '../base/host/disk-space.ts';
 import { errorText, loadExisting, SkeinError } from '../base/index.ts';
 import type { Channel } from '../swarm/rpc/index.ts';
 import { slotLabel } from '../swarm/spec/index.ts';

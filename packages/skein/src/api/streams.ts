@@ -1,6 +1,6 @@
 /** Writes long answers, with back-pressure, until they end or the client disconnects. */
 import type { Readable, Writable } from 'node:stream';
-import { notePassed } from '../base/garbage.ts';
+import { notePassed } from '../base/host/garbage.ts';
 import { errorText, jsonText } from '../base/index.ts';
 
 /** Length of a frame's header: stream type, three zeros, payload length (big endian); see Docker's attach format. */

@@ -1,4 +1,4 @@
-import { withFullDisk } from './full-disk.ts';
+import { withFullDisk } from './host/full-disk.ts';
 
 /**
  * The error type for errors that cross folders. `code` is the gRPC vocabulary (google.rpc.Code) of swarmkit's errors.

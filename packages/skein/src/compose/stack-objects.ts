@@ -2,8 +2,8 @@
 import { CommandError } from '../base/command-error.ts';
 import type { Annotations, EngineClient, ListRoutes, Query } from '../base/engine-api/index.ts';
 import { filterQuery } from '../base/engine-client/filters.ts';
-import { naturalOrder } from '../base/natural-order.ts';
 import { stackLabel } from '../base/policy/index.ts';
+import { naturalOrder } from '../base/text/natural-order.ts';
 
 type Named = Annotations & { readonly Spec?: Annotations | null };
 

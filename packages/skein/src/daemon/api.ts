@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../api/index.ts';
-import { diskSpace } from '../base/disk-space.ts';
+import { diskSpace } from '../base/host/disk-space.ts';
 import { ifCode } from '../base/index.ts';
 import { ClusterUsage, clusterNodes } from '../observe/index.ts';
 import { type Builder, ImageBuilder } from '../runtime/build/index.ts';

@@ -1,7 +1,7 @@
 /** The order in which the daemon's parts start and recover. They stop in the reverse order. */
 
+import { nameProcess } from '../base/host/processes.ts';
 import { createLogger } from '../base/index.ts';
-import { nameProcess } from '../base/processes.ts';
 import { releasePrograms } from '../net/balancer/index.ts';
 import { stopManagedContainerd, stopWaitingForMounts, unifiedCgroup } from '../runtime/container/index.ts';
 import { openApi } from './api.ts';

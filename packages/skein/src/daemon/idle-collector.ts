@@ -3,7 +3,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { returnFreedMemory } from '@skein/netlink';
-import { collectGarbage } from '../base/garbage.ts';
+import { collectGarbage } from '../base/host/garbage.ts';
 import { idleShare, usedCpuMs } from './cpu-time.ts';
 
 /** Interval of the check, in milliseconds. */

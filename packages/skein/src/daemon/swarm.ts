@@ -1,7 +1,7 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { collectAtSteadyGrowth } from '../base/garbage.ts';
+import { collectAtSteadyGrowth } from '../base/host/garbage.ts';
 import { allowancePlugins } from '../base/index.ts';
 import { hostRoutes } from '../net/links/index.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../net/sandbox/index.ts';

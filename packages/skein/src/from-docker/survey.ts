@@ -1,9 +1,9 @@
 /** Finds this host's two engines and their settings. It changes nothing. */
 
 import { join } from 'node:path';
+import { ownCommand } from '../base/host/own-processes.ts';
+import { commandLineOf } from '../base/host/processes.ts';
 import { SkeinError } from '../base/index.ts';
-import { ownCommand } from '../base/own-processes.ts';
-import { commandLineOf } from '../base/processes.ts';
 import { commandLineValues, defaultConfigFile, readConfigFile } from '../daemon/configuration/index.ts';
 import { keys } from '../daemon/configuration/keys.ts';
 import { type Info, infoOf } from './api.ts';

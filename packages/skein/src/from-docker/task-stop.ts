@@ -6,8 +6,8 @@
 import { constants, openSync, rmSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
+import { hasEnded, signalProcess } from '../base/host/processes.ts';
 import { waitUntil } from '../base/index.ts';
-import { hasEnded, signalProcess } from '../base/processes.ts';
 import { namesIn } from '../base/state/index.ts';
 import { findDaemon } from './host/daemon.ts';
 import { processesOf } from './host/processes.ts';

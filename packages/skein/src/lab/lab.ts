@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { SkeinError } from '../base/errors.ts';
+import { hasEnded } from '../base/host/processes.ts';
 import { ignoring, invalid, waitUntil } from '../base/index.ts';
-import { hasEnded } from '../base/processes.ts';
 import { plainAddress } from '../net/links/index.ts';
 import { Host } from './host.ts';
 import { type LabPaths, labPaths } from './paths.ts';

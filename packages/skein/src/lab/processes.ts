@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { allProcesses, livenessOf, parentOf, processFile, signalProcess } from '../base/host/processes.ts';
 import { ignoring } from '../base/index.ts';
-import { allProcesses, livenessOf, parentOf, processFile, signalProcess } from '../base/processes.ts';
 
 /** Environment variable with the name of the lab that a process belongs to. */
 export const labMark = 'SKEIN_LAB';

@@ -1,5 +1,5 @@
 /** While the disk is low on room, removes the build cache and then the images that a pull would bring back, oldest first. */
-import { type DiskSpace, lackOf, shortfallOf } from '../base/disk-space.ts';
+import { type DiskSpace, lackOf, shortfallOf } from '../base/host/disk-space.ts';
 import { type EventBus, errorText, everyTick, type Logger, RepeatedMessages } from '../base/index.ts';
 import type { Builder } from '../runtime/build/index.ts';
 import { parseReference, type SpareImage, type SpareImages } from '../runtime/container/index.ts';

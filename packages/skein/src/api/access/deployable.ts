@@ -1,5 +1,5 @@
 /** The specs that the role `deploy` may write. None of them reaches the host or another stack. */
-import { containerNamesLabel, linksLabel } from '../../base/compose-labels.ts';
+import { containerNamesLabel, linksLabel } from '../../base/containers/compose-labels.ts';
 import type * as api from '../../base/engine-api/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';

@@ -1,5 +1,5 @@
 /** Metrics of the engine, under the names that dockerd gives them, and of the process. */
-import { openDescriptors } from '../../base/descriptor-limit.ts';
+import { openDescriptors } from '../../base/host/descriptor-limit.ts';
 import type { Engine } from '../types.ts';
 import { readMachine } from '../views/host.ts';
 import { gauge, gaugeBy, type Metric } from './exposition.ts';

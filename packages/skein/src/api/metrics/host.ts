@@ -1,5 +1,5 @@
 /** Metrics of the host's processors, memory and disks. */
-import { type DiskSpace, lackOf } from '../../base/disk-space.ts';
+import { type DiskSpace, lackOf } from '../../base/host/disk-space.ts';
 import type { Engine } from '../types.ts';
 import { gauge, gaugeBy, type Metric } from './exposition.ts';
 

@@ -2,9 +2,9 @@
 import * as z from 'zod';
 import type { ClusterDisks, ClusterPrune, DiskSizes, Pruned } from '../../base/engine-api/index.ts';
 import { errorText, hasFeature, SkeinError, withTimeout } from '../../base/index.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
+import { naturalOrder } from '../../base/text/natural-order.ts';
 import { claimsIn } from '../../swarm/manager/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import { serviceContainers } from '../../tasks/image-sharing/index.ts';

@@ -1,7 +1,7 @@
 /** Connects a process's streams to a client, for exec and attach. */
 import type { Duplex, Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
-import { notePassed } from '../../base/garbage.ts';
+import { notePassed } from '../../base/host/garbage.ts';
 import type { ProcessStreams } from '../../runtime/container/types.ts';
 import { detachFilter } from '../detach-keys.ts';
 import { copyOutput } from '../streams.ts';

@@ -1,7 +1,7 @@
 /** GET /info and GET /version. */
 
-import { openDescriptors } from '../../base/descriptor-limit.ts';
 import type * as api from '../../base/engine-api/index.ts';
+import { openDescriptors } from '../../base/host/descriptor-limit.ts';
 import { bpfRefusals, errorText } from '../../base/index.ts';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { logDrivers } from '../../runtime/container/index.ts';

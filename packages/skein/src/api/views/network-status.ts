@@ -1,6 +1,6 @@
 /** `Status` of GET /networks/{id}: how many addresses of each subnet are used and free. */
 import type * as api from '../../base/engine-api/index.ts';
-import { contains, familyOf, lastAddress, parseAddress, parseSubnet, type Subnet } from '../../base/subnet.ts';
+import { contains, familyOf, lastAddress, parseAddress, parseSubnet, type Subnet } from '../../base/network/subnet.ts';
 import type { Engine } from '../types.ts';
 import type { NetworkView } from './network.ts';
 

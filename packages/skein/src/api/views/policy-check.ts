@@ -1,6 +1,7 @@
 /** `skein policy check`: decides a connection from the labels in the store, without packets. */
 import { isIP } from 'node:net';
 import { didYouMean, printable } from '../../base/index.ts';
+import { contains, parseAddress, parseSubnet } from '../../base/network/subnet.ts';
 import {
   commandFor,
   type Decision,
@@ -13,7 +14,6 @@ import {
   type RuleSet,
   stackLabel,
 } from '../../base/policy/index.ts';
-import { contains, parseAddress, parseSubnet } from '../../base/subnet.ts';
 import type { Network, Service } from '../../base/swarmkit/gen/objects_pb.js';
 import { labelsOf, nameOf, networkIdsOf } from '../../swarm/manager/index.ts';
 import { invalid } from '../errors.ts';

@@ -1,4 +1,4 @@
-import { parseExactJson } from '../json-text.ts';
+import { parseExactJson } from '../text/json-text.ts';
 
 /** A Go `int64` or `uint64`. It is a bigint beyond 2^53, so that it stays exact. Durations count nanoseconds. */
 export type Int64 = number | bigint;

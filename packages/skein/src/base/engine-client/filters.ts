@@ -1,4 +1,4 @@
-import { jsonText } from '../json-text.ts';
+import { jsonText } from '../text/json-text.ts';
 
 /** @returns the API's `filters` parameter, such as `{"name":{"a":true}}`, or undefined without filters. */
 export function filterQuery(

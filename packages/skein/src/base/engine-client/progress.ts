@@ -1,5 +1,5 @@
 /** Tells from its tasks how far a service has come. */
-import { mayFinish } from '../compose-labels.ts';
+import { mayFinish } from '../containers/compose-labels.ts';
 import type { Service, SwarmNode, Task } from '../engine-api/index.ts';
 
 /** The states of a running task in order (swarmkit TaskState). A task in any other state has ended. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { getSystemErrorMessage } from 'node:util';
 import { CommandError } from '../command-error.ts';
 import { SkeinError } from '../errors.ts';
-import { decodeText } from '../text-file.ts';
+import { decodeText } from '../text/text-file.ts';
 
 /** Takes a line for the user. */
 export type Warn = (line: string) => void;

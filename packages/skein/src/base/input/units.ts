@@ -1,7 +1,7 @@
 import { CommandError } from '../command-error.ts';
-import { parseDuration as parseGoDuration } from '../duration.ts';
 import { errorText } from '../errors.ts';
-import { sizeOf } from '../size.ts';
+import { sizeOf } from '../text/size.ts';
+import { parseDuration as parseGoDuration } from '../time/duration.ts';
 
 /** Parses a Go duration such as `1m30s`. @returns nanoseconds. @throws CommandError. */
 export function parseDuration(text: string): number {

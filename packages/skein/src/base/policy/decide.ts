@@ -1,6 +1,7 @@
 /** Decides connections. The kernel's maps, `skein policy check` and all explanations come from here. */
-import { shellWord } from '../shell-word.ts';
-import { contains, parseAddress, parseSubnet } from '../subnet.ts';
+
+import { contains, parseAddress, parseSubnet } from '../network/subnet.ts';
+import { shellWord } from '../text/shell-word.ts';
 import { formatEgressEntry, formatFromEntry, formatList, lastPort, portsOf } from './entries.ts';
 import { egressLabel, fromLabel } from './labels.ts';
 import {

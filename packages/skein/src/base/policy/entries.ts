@@ -1,9 +1,9 @@
 /** The lists in `skein.policy.from` and `skein.policy.egress`: reading them, and writing their items. */
 import { isIPv6 } from 'node:net';
-import { didYouMean } from '../closest.ts';
 import { invalid } from '../errors.ts';
-import { printable } from '../printable.ts';
-import { formatSubnet, parseAddress, parseAddressOrSubnet } from '../subnet.ts';
+import { formatSubnet, parseAddress, parseAddressOrSubnet } from '../network/subnet.ts';
+import { didYouMean } from '../text/closest.ts';
+import { printable } from '../text/printable.ts';
 import { type Entry, type PortRange, type Protocol, portProtocols } from './types.ts';
 
 export const maxEntries = 1000;

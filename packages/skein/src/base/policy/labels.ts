@@ -1,6 +1,7 @@
 /** Reads the `skein.policy.*` labels of a service or network. */
-import { didYouMean } from '../closest.ts';
+
 import { invalid, SkeinError } from '../errors.ts';
+import { didYouMean } from '../text/closest.ts';
 import { parseEgress, parseFrom, quoted } from './entries.ts';
 import type { Entry, Labels, Mode, Rule, Rules } from './types.ts';
 

@@ -6,8 +6,8 @@
 import { closeSync, ftruncateSync, readdirSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { ignoring } from '../errors.ts';
+import { isSkeinDaemon } from '../host/own-processes.ts';
 import { errorText, isDiskFull } from '../index.ts';
-import { isSkeinDaemon } from '../own-processes.ts';
 import { openLocked } from './flock.ts';
 import { layoutOf } from './layout.ts';
 

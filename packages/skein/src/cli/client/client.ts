@@ -7,7 +7,7 @@ import type { CallOptions, EngineClient, PostOptions, Query, Reply } from '../..
 import { parseAnswer } from '../../base/engine-api/common.ts';
 import type { ListRoutes, ObjectRoutes, PostRoutes } from '../../base/engine-api/routes.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import { jsonText } from '../../base/json-text.ts';
+import { jsonText } from '../../base/text/json-text.ts';
 import { clientApiVersion } from '../version.ts';
 import { defaultHost, type Host } from './host.ts';
 import type { Environment } from './settings.ts';

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
-import { asObject, asText, type JsonObject } from '../../base/json.ts';
+import { asObject, asText, type JsonObject } from '../../base/text/json.ts';
 import { type Host, parseHost } from './host.ts';
 import { type Environment, readSettings, settingsPath, writeSettings, writeUserFile } from './settings.ts';
 

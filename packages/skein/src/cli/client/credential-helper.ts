@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import type { RegistryAuth } from '../../base/engine-api/index.ts';
-import { asObject, asText, type JsonObject, parseJson } from '../../base/json.ts';
+import { asObject, asText, type JsonObject, parseJson } from '../../base/text/json.ts';
 import type { Environment } from './settings.ts';
 
 /** A helper may ask the user to unlock the keychain. */

@@ -1,6 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { RegistryAuth } from '../../base/engine-api/index.ts';
-import { asObject, asText, type JsonObject, parseJson } from '../../base/json.ts';
+import { asObject, asText, type JsonObject, parseJson } from '../../base/text/json.ts';
 import { CredentialHelper, type Login } from './credential-helper.ts';
 import { type Environment, readSettings, settingsPath, writeSettings } from './settings.ts';
 

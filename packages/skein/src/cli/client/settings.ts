@@ -13,7 +13,7 @@ import {
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
-import { asObject, type JsonObject, parseJson } from '../../base/json.ts';
+import { asObject, type JsonObject, parseJson } from '../../base/text/json.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

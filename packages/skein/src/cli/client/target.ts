@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
-import { asText } from '../../base/json.ts';
+import { asText } from '../../base/text/json.ts';
 import type { Flags } from '../command/flags.ts';
 import { ContextStore, defaultContext, type TlsFiles, tlsFilesIn } from './contexts.ts';
 import { defaultHost, type Host, parseHost, type Tls } from './host.ts';

@@ -1,7 +1,7 @@
 import { CommandError } from '../../base/command-error.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../base/input/units.ts';
 import { syntaxError } from '../../base/input/words.ts';
-import { parseSubnet } from '../../base/subnet.ts';
+import { parseSubnet } from '../../base/network/subnet.ts';
 
 const checks: Record<string, (text: string) => void> = {
   bool: (text) => {

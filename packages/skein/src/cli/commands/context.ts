@@ -2,8 +2,8 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import { keyValues, parseBoolean } from '../../base/input/words.ts';
-import { asObject, asText, type JsonObject } from '../../base/json.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
+import { asObject, asText, type JsonObject } from '../../base/text/json.ts';
+import { naturalOrder } from '../../base/text/natural-order.ts';
 import {
   ContextStore,
   checkContextName,

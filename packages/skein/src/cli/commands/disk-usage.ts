@@ -1,6 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { ContainerSummary, DiskUsage, ImageSummary, Volume } from '../../base/engine-api/index.ts';
-import { type Json, parseJson } from '../../base/json.ts';
+import { type Json, parseJson } from '../../base/text/json.ts';
 import { command } from '../command/command.ts';
 import {
   alignTabs,

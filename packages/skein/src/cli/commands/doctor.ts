@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
 import { errorText, invalid, SkeinError } from '../../base/errors.ts';
-import { jsonText } from '../../base/json-text.ts';
 import type { Value } from '../../base/template/index.ts';
+import { jsonText } from '../../base/text/json-text.ts';
 import {
   type DoctorReport,
   type Finding,

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { CommandError } from '../../base/command-error.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { parseDuration } from '../../base/input/units.ts';
-import { jsonText } from '../../base/json-text.ts';
+import { jsonText } from '../../base/text/json-text.ts';
 import type { Denial, Flow, FlowsReport } from '../../observe/traffic/types.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';

@@ -1,5 +1,5 @@
-import { humanDuration } from '../../base/duration.ts';
 import type { Info, RegistryConfig, Swarm, SwarmInfo } from '../../base/engine-api/index.ts';
+import { humanDuration } from '../../base/time/duration.ts';
 import { bytesSize } from '../output/index.ts';
 
 const nanosPerMs = 1e6;

@@ -2,7 +2,7 @@
 
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
-import { ownCommand } from '../../base/own-processes.ts';
+import { ownCommand } from '../../base/host/own-processes.ts';
 import { faults, injected, injectFault, listenForever, removeFault } from '../../lab/faults/index.ts';
 import { Lab, numberOfNodes } from '../../lab/lab.ts';
 import { type ProfileName, profileNames } from '../../lab/profiles.ts';

@@ -3,7 +3,7 @@ import type { Readable, Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
 import { parseAnswer } from '../../base/engine-api/common.ts';
 import type { StreamMessage } from '../../base/engine-api/index.ts';
-import { printable } from '../../base/printable.ts';
+import { printable } from '../../base/text/printable.ts';
 import { verbatim } from '../output/terminal.ts';
 
 /**

@@ -3,8 +3,8 @@ import type { IpamConfig, Network, NetworkCreate, Pruned } from '../../base/engi
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
-import { overlapsText, parseSubnet } from '../../base/subnet.ts';
+import { overlapsText, parseSubnet } from '../../base/network/subnet.ts';
+import { naturalOrder } from '../../base/text/natural-order.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
 import { givenFlags } from '../command/given.ts';

@@ -5,7 +5,7 @@ import { CommandError } from '../../base/command-error.ts';
 import type { DataObject, DataSpec } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
+import { naturalOrder } from '../../base/text/natural-order.ts';
 import { type Command, type Context, command } from '../command/command.ts';
 import { ago, goTime, inspectAll, type Listing, printList } from '../output/index.ts';
 import { printableData, valueFilter, verbatim } from '../output/terminal.ts';

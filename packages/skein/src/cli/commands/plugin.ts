@@ -1,12 +1,12 @@
 /** `skein plugin …`. */
 import { lstat, readdir } from 'node:fs/promises';
 import { join, relative } from 'node:path';
+import { addFile, headerOf, packWith } from '../../base/archive/tar.ts';
 import { CommandError } from '../../base/command-error.ts';
 import type { Plugin, Query } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
-import { printable } from '../../base/printable.ts';
-import { addFile, headerOf, packWith } from '../../base/tar.ts';
+import { naturalOrder } from '../../base/text/natural-order.ts';
+import { printable } from '../../base/text/printable.ts';
 import { type Context, command } from '../command/command.ts';
 import { ellipsis, inspectAll, type Listing, printList, shortId } from '../output/index.ts';
 import { confirm } from './confirm.ts';

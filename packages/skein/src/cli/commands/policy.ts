@@ -1,8 +1,6 @@
 /** `skein policy`: explains the `skein.policy.*` labels. Its commands change nothing. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { humanDuration } from '../../base/duration.ts';
-import { jsonText } from '../../base/json-text.ts';
 import {
   commandToSet,
   type PolicyCheck,
@@ -10,6 +8,8 @@ import {
   type PolicySuggestions,
   type Suggestion,
 } from '../../base/policy/index.ts';
+import { jsonText } from '../../base/text/json-text.ts';
+import { humanDuration } from '../../base/time/duration.ts';
 import { type Context, command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';

@@ -5,8 +5,8 @@ import type { EngineEvent, Version, VersionDetails } from '../../base/engine-api
 import { containerPath } from '../../base/engine-client/containers.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
-import { jsonText } from '../../base/json-text.ts';
-import { printable } from '../../base/printable.ts';
+import { jsonText } from '../../base/text/json-text.ts';
+import { printable } from '../../base/text/printable.ts';
 import { currentContext } from '../client/target.ts';
 import { type Context, command } from '../command/command.ts';
 import { inspectAll, printTemplate, readTemplate, timestampOf } from '../output/index.ts';

@@ -1,8 +1,8 @@
+import { evidenceIn } from '../../base/containers/evidence.ts';
 import type { Task } from '../../base/engine-api/index.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
-import { evidenceIn } from '../../base/evidence.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
-import { printable } from '../../base/printable.ts';
+import { naturalOrder } from '../../base/text/natural-order.ts';
+import { printable } from '../../base/text/printable.ts';
 import type { Context } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
 import { ago, ellipsis, type Listing, printList, shortId } from '../output/index.ts';

@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import type { EngineClient } from '../../base/engine-api/index.ts';
-import { jsonText } from '../../base/json-text.ts';
+import { jsonText } from '../../base/text/json-text.ts';
 import type { Cause, TracedTask, TraceReport, TraceRequest } from '../../observe/trace/types.ts';
 import { command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';

@@ -2,7 +2,7 @@ import { CommandError } from '../../base/command-error.ts';
 import type { Pruned, Volume, VolumeCreate } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
+import { naturalOrder } from '../../base/text/natural-order.ts';
 import { type Context, command } from '../command/command.ts';
 import { humanSize, inspectAll, type Listing, printList } from '../output/index.ts';
 import { assign, exportVolume, importVolume, listClusterVolumes, move } from './data/volumes.ts';

@@ -1,8 +1,8 @@
 import type { Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import { indentJson, type Json, parseJson } from '../../base/json.ts';
 import { GoTime, mapPolicy, type Template, TemplateError, type Value } from '../../base/template/index.ts';
+import { indentJson, type Json, parseJson } from '../../base/text/json.ts';
 import type { Context } from '../command/command.ts';
 import { readTemplate } from './listing.ts';
 import { valueFilter, verbatim } from './terminal.ts';

@@ -1,6 +1,5 @@
 import type { Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
-import { printable } from '../../base/printable.ts';
 import {
   allFunctions,
   headerFunctions,
@@ -10,6 +9,7 @@ import {
   type Value,
   type ValueObject,
 } from '../../base/template/index.ts';
+import { printable } from '../../base/text/printable.ts';
 import { alignTabs } from './tab-writer.ts';
 import { valueFilter, verbatim } from './terminal.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { goDuration } from '../../base/duration.ts';
 import { humanDuration, jsonText } from '../../base/index.ts';
-import { indentJson, parseJson } from '../../base/json.ts';
+import { indentJson, parseJson } from '../../base/text/json.ts';
+import { goDuration } from '../../base/time/duration.ts';
 import { alignTabs, bytesSize, goTime, humanSize, type Listing, renderList, timestampOf } from './index.ts';
 
 test('aligns columns with three spaces and a minimum of ten characters', () => {

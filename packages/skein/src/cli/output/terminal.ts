@@ -1,6 +1,6 @@
 /** Keeps names, labels and errors, which anybody may have chosen, from sending commands to the user's terminal. */
 import type { Writable } from 'node:stream';
-import { printable } from '../../base/printable.ts';
+import { printable } from '../../base/text/printable.ts';
 
 /** Escapes control characters, except for those that lay out a page. */
 const printablePage = (text: string): string => printable(text, '\n\t');

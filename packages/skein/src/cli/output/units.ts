@@ -1,7 +1,7 @@
-import { humanDuration } from '../../base/duration.ts';
 import { parseDuration } from '../../base/input/units.ts';
+import { humanDuration } from '../../base/time/duration.ts';
 
-export { bytesSize, humanSize } from '../../base/size.ts';
+export { bytesSize, humanSize } from '../../base/text/size.ts';
 
 const secondMs = 1000;
 /** @returns `5 minutes ago` for an ISO time; empty if the engine sent none. */

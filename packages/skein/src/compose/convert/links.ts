@@ -1,5 +1,5 @@
 import { CommandError } from '../../base/command-error.ts';
-import { linksLabel } from '../../base/compose-labels.ts';
+import { linksLabel } from '../../base/containers/compose-labels.ts';
 import type { Labels } from '../../base/engine-api/index.ts';
 import type { ComposeService } from '../read/schema.ts';
 import { serviceName } from './scope.ts';

@@ -1,7 +1,7 @@
 /** Converts a stack's networks, secrets and configs to requests of the API. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { networkNameLabel } from '../../base/compose-labels.ts';
+import { networkNameLabel } from '../../base/containers/compose-labels.ts';
 import type { DataSpec, IpamConfig, NetworkCreate } from '../../base/engine-api/index.ts';
 import { readBytes } from '../../base/input/files.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';

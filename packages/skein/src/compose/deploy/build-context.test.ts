@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { extract } from 'tar-stream';
-import { IgnoreRules } from '../../base/ignore-rules.ts';
+import { IgnoreRules } from '../../base/archive/ignore-rules.ts';
 import { dockerfileName, packContext } from './build-context.ts';
 
 /** @param files by path from the context's parent. @returns the archive's entries with their contents. */

@@ -4,9 +4,9 @@ import { createReadStream, type Stats } from 'node:fs';
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { IgnoreRules } from '../../base/archive/ignore-rules.ts';
+import { addFile, headerOf, packWith } from '../../base/archive/tar.ts';
 import { ifCode } from '../../base/errors.ts';
-import { IgnoreRules } from '../../base/ignore-rules.ts';
-import { addFile, headerOf, packWith } from '../../base/tar.ts';
 
 /** The Dockerfile travels under this name, because it may be ignored, outside the directory, or in the Compose file. */
 export const dockerfileName = '.skein.dockerfile';

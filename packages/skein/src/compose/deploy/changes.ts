@@ -6,7 +6,7 @@ import {
   mayFinishLabel,
   ranAgainLabel,
   servesEarlyLabel,
-} from '../../base/compose-labels.ts';
+} from '../../base/containers/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 
 /** A deployment sets these on the services that it writes for other reasons. */

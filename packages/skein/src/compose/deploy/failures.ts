@@ -2,12 +2,12 @@
 
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
-import { mayFinish } from '../../base/compose-labels.ts';
+import { mayFinish } from '../../base/containers/compose-labels.ts';
+import { withoutOutput } from '../../base/containers/evidence.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { demultiplex } from '../../base/engine-client/demultiplex.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
 import { isOfLatestRun, isTerminal, stateOf } from '../../base/engine-client/progress.ts';
-import { withoutOutput } from '../../base/evidence.ts';
 import { errorText, printable } from '../../base/index.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { isJob, modeOf } from './changes.ts';

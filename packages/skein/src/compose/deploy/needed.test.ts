@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deploymentLabel, mayFinish } from '../../base/compose-labels.ts';
+import { deploymentLabel, mayFinish } from '../../base/containers/compose-labels.ts';
 import type { ServiceSpec } from '../../base/engine-api/index.ts';
 import { partOf } from '../../base/testing.ts';
 import type { Stack } from '../read/load.ts';

@@ -8,7 +8,7 @@ import {
   mayFinishLabel,
   ranAgainLabel,
   servesEarlyLabel,
-} from '../../base/compose-labels.ts';
+} from '../../base/containers/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';

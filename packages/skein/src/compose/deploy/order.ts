@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command-error.ts';
-import { mayFinish } from '../../base/compose-labels.ts';
+import { mayFinish } from '../../base/containers/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { activeNodes, readProgress } from '../../base/engine-client/progress.ts';
 import { requireSchedule } from '../../base/engine-client/schedule.ts';

@@ -1,7 +1,7 @@
 /** Removes stacks. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command-error.ts';
-import { dependsOnLabel } from '../../base/compose-labels.ts';
+import { dependsOnLabel } from '../../base/containers/compose-labels.ts';
 import type { Network, Service, Task } from '../../base/engine-api/index.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { byName, labelled, nameOf } from '../stack-objects.ts';

@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
 import { scheduleLabel } from '../../base/engine-client/schedule.ts';
-import { isSystemPath } from '../../base/system-path.ts';
+import { isSystemPath } from '../../base/host/system-path.ts';
 import { adaptedNetworks } from './adapt-networks.ts';
 import type { Reading } from './reading.ts';
 import type { ComposeFile, ComposeService } from './schema.ts';

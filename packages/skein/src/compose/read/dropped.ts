@@ -1,7 +1,7 @@
 /** Takes the keys that change nothing out of a file, and names them. Docker drops many of them without a word. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { asList, asObject, type JsonObject } from '../../base/json.ts';
+import { asList, asObject, type JsonObject } from '../../base/text/json.ts';
 import { portText } from './expansion.ts';
 import {
   composeOnlyKeys,

@@ -1,6 +1,6 @@
 /** Counts what a project expands to. A part counts each time that `extends`, `include` or `env_file` reads it. */
 import { CommandError } from '../../base/command-error.ts';
-import { asList, asObject, asText, type Json, type JsonObject } from '../../base/json.ts';
+import { asList, asObject, asText, type Json, type JsonObject } from '../../base/text/json.ts';
 import { limits as fileLimits } from './yaml-values.ts';
 
 /** docs/reference/limits.md lists these. */

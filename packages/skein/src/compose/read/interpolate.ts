@@ -2,7 +2,7 @@
 
 import { CommandError, prefixErrors } from '../../base/command-error.ts';
 import { syntaxError } from '../../base/input/words.ts';
-import type { Json, JsonObject } from '../../base/json.ts';
+import type { Json, JsonObject } from '../../base/text/json.ts';
 import { unsetVariable } from './dotenv.ts';
 import type { Reading } from './reading.ts';
 import { expand, type Lookup } from './template.ts';

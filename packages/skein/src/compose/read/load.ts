@@ -2,7 +2,7 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
 import { readTextFile, textOf } from '../../base/input/files.ts';
-import { asText } from '../../base/json.ts';
+import { asText } from '../../base/text/json.ts';
 import { adapted } from './adapt.ts';
 import { interpolate } from './interpolate.ts';
 import { Project, parseSource, type Source } from './project.ts';

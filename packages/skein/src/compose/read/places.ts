@@ -1,5 +1,5 @@
 /** Finds keys in a file that is not validated yet. */
-import { asList, asObject, type Json, type JsonObject } from '../../base/json.ts';
+import { asList, asObject, type Json, type JsonObject } from '../../base/text/json.ts';
 
 export interface Place {
   readonly path: string;

@@ -1,7 +1,7 @@
 /** Writes a stack as one file, which deploys the same services. */
 import { stringify } from 'yaml';
-import { goDuration } from '../../base/duration.ts';
-import type { Json, JsonObject } from '../../base/json.ts';
+import type { Json, JsonObject } from '../../base/text/json.ts';
+import { goDuration } from '../../base/time/duration.ts';
 import type { Stack } from './load.ts';
 import type { ComposeFileObject, ComposeService } from './schema.ts';
 import { isMapping, mapValues } from './values.ts';

@@ -3,7 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { CommandError } from '../../base/command-error.ts';
 import { readTextFile } from '../../base/input/files.ts';
-import { asObject, type JsonObject } from '../../base/json.ts';
+import { asObject, type JsonObject } from '../../base/text/json.ts';
 import { dropKeys } from './dropped.ts';
 import { interpolate } from './interpolate.ts';
 import { mergeComposeFiles, mergeFiles, mergeServices, without } from './merge.ts';

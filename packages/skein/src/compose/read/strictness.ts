@@ -1,5 +1,5 @@
 /** The schema follows `docker stack deploy`. Compose accepts some values that the schema refuses, and refuses some others. */
-import { asList, type Json, type JsonObject } from '../../base/json.ts';
+import { asList, type Json, type JsonObject } from '../../base/text/json.ts';
 import { placesOf } from './places.ts';
 import type { Reading } from './reading.ts';
 import { booleanOf, isMapping } from './values.ts';

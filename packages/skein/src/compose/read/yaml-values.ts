@@ -1,6 +1,6 @@
 /** Turns a YAML document into JSON. Aliases share their values, so that their number does not matter, only the result's size. */
 import { type Alias, isAlias, isMap, isPair, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
-import { asText, type Json } from '../../base/json.ts';
+import { asText, type Json } from '../../base/text/json.ts';
 
 /** docs/reference/stack-files.md lists these. All count with aliases expanded. */
 export const limits = { depth: 100, values: 1_000_000, characters: 64 * 1024 ** 2 } as const;

@@ -1,6 +1,6 @@
 import { Composer, CST, isScalar, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml';
 import { CommandError } from '../../base/command-error.ts';
-import { asObject, type JsonObject } from '../../base/json.ts';
+import { asObject, type JsonObject } from '../../base/text/json.ts';
 import { LenientLexer } from './yaml-lexer.ts';
 import { limits, type MergeTag, type Reports, tooDeep, YamlValues } from './yaml-values.ts';
 

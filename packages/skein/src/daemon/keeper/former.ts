@@ -4,9 +4,9 @@ import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { copyDescriptor } from '@skein/netlink';
-import { allProcesses, fromProc, processLink, signalProcess } from '../../base/processes.ts';
+import { allProcesses, fromProc, processLink, signalProcess } from '../../base/host/processes.ts';
 import { lockHolder } from '../../base/state/index.ts';
-import { waitUntil } from '../../base/wait.ts';
+import { waitUntil } from '../../base/time/wait.ts';
 import {
   descriptors,
   type KeeperRecord,

@@ -2,8 +2,8 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { ownCommand } from '../../base/host/own-processes.ts';
 import { Backoff, errorText, type Logger, paces } from '../../base/index.ts';
-import { ownCommand } from '../../base/own-processes.ts';
 import { keeperFiles } from './files.ts';
 
 /** systemd brings a daemon back sooner than this, and each change of places costs a round of gossip. In milliseconds. */

@@ -5,8 +5,8 @@ import { closeSync, lstatSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { copyDescriptor, unixListener } from '@skein/netlink';
+import { ownCommand } from '../../base/host/own-processes.ts';
 import { backoffMs, errorText, everyTick, type Logger, makePrivateDirectory, paces } from '../../base/index.ts';
-import { ownCommand } from '../../base/own-processes.ts';
 import { writeCache } from '../../base/state/index.ts';
 import { openProcessLog } from '../../base/state/process-log.ts';
 import {

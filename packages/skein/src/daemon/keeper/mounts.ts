@@ -5,9 +5,9 @@
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { ownCommand } from '../../base/host/own-processes.ts';
+import { processFile } from '../../base/host/processes.ts';
 import { errorText, type Logger } from '../../base/index.ts';
-import { ownCommand } from '../../base/own-processes.ts';
-import { processFile } from '../../base/processes.ts';
 import { type ContainerInspect, ifDeadMount, userFiles } from '../../runtime/container/index.ts';
 
 const run = promisify(execFile);

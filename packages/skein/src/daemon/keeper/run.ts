@@ -2,8 +2,8 @@
 import { rmSync, writeSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { nameProcess } from '../../base/host/processes.ts';
 import { createLogger, errorText, ignoring, type Logger, SerialQueue } from '../../base/index.ts';
-import { nameProcess } from '../../base/processes.ts';
 import { layoutOf } from '../../base/state/layout.ts';
 import { lockHolder } from '../../base/state/lock.ts';
 import { KeeperOutput } from '../../runtime/container/process/keeper-output.ts';

@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { copyDescriptor } from '@skein/netlink';
+import { commandLineOf, hasEnded, processFile, processLink, signalProcess, statOf } from '../../base/host/processes.ts';
 import { createLogger, errorText } from '../../base/index.ts';
-import { commandLineOf, hasEnded, processFile, processLink, signalProcess, statOf } from '../../base/processes.ts';
 import { lockHolder } from '../../base/state/lock.ts';
 import { writeHang } from './hang.ts';
 import { type Look, lookMs, Silence } from './silence.ts';

@@ -6,7 +6,7 @@ import {
   processEntries,
   processFile,
   processLink,
-} from '../../base/processes.ts';
+} from '../../base/host/processes.ts';
 
 export function environmentOf(pid: number): Record<string, string> {
   const entries = processFile(pid, 'environ').split('\0').filter(Boolean);

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { parentOf, processFile } from '../../base/processes.ts';
+import { parentOf, processFile } from '../../base/host/processes.ts';
 import { runProgram } from './programs.ts';
 
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system');

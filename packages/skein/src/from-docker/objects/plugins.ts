@@ -2,8 +2,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod';
+import { signalProcess } from '../../base/host/processes.ts';
 import { SkeinError, waitUntil } from '../../base/index.ts';
-import { signalProcess } from '../../base/processes.ts';
 import { json, makeDirectoryDurably, namesIn, readStored, writeDurablySync } from '../../base/state/index.ts';
 import { kindRefusal, mountsBelow, unmount } from '../../runtime/container/index.ts';
 import { processesOf } from '../host/processes.ts';

@@ -7,6 +7,7 @@ import { mkdirSync, statSync, symlinkSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { z } from 'zod';
+import { identityShape, type VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import { SkeinError } from '../../base/index.ts';
 import {
   json,
@@ -18,7 +19,6 @@ import {
   renameDurably,
   writeDurablySync,
 } from '../../base/state/index.ts';
-import { identityShape, type VolumeIdentity } from '../../base/volume-identity.ts';
 import { ownerShape, recordOfPlugin } from '../../runtime/container/index.ts';
 import {
   completeCopy,

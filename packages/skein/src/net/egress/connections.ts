@@ -1,7 +1,7 @@
 /** Reviews the flows that were open before a rule changed. The table sees only those that send, and counts only new ones. */
 import { Conntrack, type ConntrackEntry, NetworkNamespace, RouteSocket, TcpConnections } from '@skein/netlink';
+import { unmapped } from '../../base/network/subnet.ts';
 import { decideEgress, type RuleSet } from '../../base/policy/index.ts';
-import { unmapped } from '../../base/subnet.ts';
 import { plainAddresses } from '../links/index.ts';
 import { kindOf } from './attempts.ts';
 import type { EgressCount, EgressTask } from './types.ts';

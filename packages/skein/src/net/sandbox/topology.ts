@@ -1,6 +1,6 @@
 /** How containers are connected: their endpoints, and the ways between them and the outside. */
 import type { Family } from '@skein/netlink';
-import { networkNameLabel } from '../../base/compose-labels.ts';
+import { networkNameLabel } from '../../base/containers/compose-labels.ts';
 import { gatewayBridgeName, plainAddress } from '../links/index.ts';
 import {
   bridgeSettings,

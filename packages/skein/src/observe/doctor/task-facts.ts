@@ -1,5 +1,5 @@
 /** Facts about why tasks fail, wait or suffer. The rules of facts.ts apply. */
-import type { DiskSpace } from '../../base/disk-space.ts';
+import type { DiskSpace } from '../../base/host/disk-space.ts';
 
 /** Why the scheduler finds no node for a service. */
 export type PlacementFacts = {

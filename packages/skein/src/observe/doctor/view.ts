@@ -1,6 +1,6 @@
 /** Names for the things in a snapshot. */
 
-import { overlapsText } from '../../base/subnet.ts';
+import { overlapsText } from '../../base/network/subnet.ts';
 import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from './facts.ts';
 import type { CheckName } from './types.ts';
 

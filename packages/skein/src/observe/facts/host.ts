@@ -1,8 +1,8 @@
 /** Facts about the host itself: limited tables of the kernel, addresses and routes. */
 import { readFileSync } from 'node:fs';
 import { type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
-import { descriptorLimit, openDescriptors } from '../../base/descriptor-limit.ts';
 import { ignoring } from '../../base/errors.ts';
+import { descriptorLimit, openDescriptors } from '../../base/host/descriptor-limit.ts';
 import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../net/links/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';
 

@@ -1,8 +1,8 @@
 /** Finds mounts of containers that are full, have become read-only, or do not answer. */
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type DiskSpace, lackOf } from '../../base/disk-space.ts';
-import { processFile } from '../../base/processes.ts';
+import { type DiskSpace, lackOf } from '../../base/host/disk-space.ts';
+import { processFile } from '../../base/host/processes.ts';
 import { brokenMount, type ContainerInspect, parseMountTable } from '../../runtime/container/index.ts';
 import type { MountFacts, MountFault } from '../doctor/task-facts.ts';
 

@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listListeners, NetworkNamespace } from '@skein/netlink';
 import { ifCode, ignoring } from '../../base/errors.ts';
-import { processFile, statOf } from '../../base/processes.ts';
+import { processFile, statOf } from '../../base/host/processes.ts';
 
 const watch = { times: 10, intervalMs: 100 } as const;
 /** Processes of a container that are looked at. Servers are near the top of the tree. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { lostText } from '../../base/evidence.ts';
+import { lostText } from '../../base/containers/evidence.ts';
 import { ServiceSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import {

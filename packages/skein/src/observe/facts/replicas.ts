@@ -1,6 +1,6 @@
 /** Whether a service has its tasks, from the manager's store. Pure. */
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
-import { evidenceIn, lostText, memoryLimitIn } from '../../base/evidence.ts';
+import { evidenceIn, lostText, memoryLimitIn } from '../../base/containers/evidence.ts';
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   RestartPolicy_RestartCondition,

@@ -1,5 +1,5 @@
 /** Finds standalone containers that are unhealthy or keep restarting. The manager knows that of tasks. */
-import { evidenceText } from '../../base/evidence.ts';
+import { evidenceText } from '../../base/containers/evidence.ts';
 import { loadExisting } from '../../base/index.ts';
 import type { ContainerInspect, ContainerRuntime } from '../../runtime/container/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';

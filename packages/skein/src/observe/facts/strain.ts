@@ -1,9 +1,9 @@
 /** Finds running containers that suffer from a limit, or lack something. */
 import { availableParallelism } from 'node:os';
 import { setImmediate as turn } from 'node:timers/promises';
-import { evidenceText } from '../../base/evidence.ts';
+import { evidenceText } from '../../base/containers/evidence.ts';
+import { programOf } from '../../base/host/processes.ts';
 import { everyTick, ifCode, ignoring, printable } from '../../base/index.ts';
-import { programOf } from '../../base/processes.ts';
 import type { CgroupCounters, ContainerInspect, ContainerRuntime, HostConfig } from '../../runtime/container/index.ts';
 import { skippedChecks } from '../../swarm/spec/index.ts';
 import type { StrainFacts } from '../doctor/task-facts.ts';

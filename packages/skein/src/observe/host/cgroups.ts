@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ignoring } from '../../base/index.ts';
-import { bytesSize } from '../../base/size.ts';
+import { bytesSize } from '../../base/text/size.ts';
 import { limitProblem, memoryProblems } from './kernel.ts';
 import type { HostProblem } from './types.ts';
 

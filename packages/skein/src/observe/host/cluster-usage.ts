@@ -1,5 +1,5 @@
 /** The usage of all nodes. They are asked only when somebody wants to know. */
-import { lackOf } from '../../base/disk-space.ts';
+import { lackOf } from '../../base/host/disk-space.ts';
 import { errorText, hasCode, SkeinError } from '../../base/index.ts';
 import type { NodeQueries, QueriedNode } from '../../swarm/rpc/types.ts';
 import type { NodeUsage, RatedDisk, UsageReport } from './report.ts';

@@ -1,7 +1,7 @@
 /** Finds out who has taken the memory, the processors or the threads. It reads all processes, so only the doctor asks. */
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
-import { allProcesses, processFile, programOf, statOf } from '../../base/processes.ts';
-import { bytesSize } from '../../base/size.ts';
+import { allProcesses, processFile, programOf, statOf } from '../../base/host/processes.ts';
+import { bytesSize } from '../../base/text/size.ts';
 import type { RunningContainer } from '../../runtime/container/index.ts';
 import type { HostProblem } from './types.ts';
 

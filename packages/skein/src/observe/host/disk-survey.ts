@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lackOf } from '../../base/disk-space.ts';
+import { lackOf } from '../../base/host/disk-space.ts';
 import { errorText, ifCode, loadExisting, unlessAborted, withTimeout } from '../../base/index.ts';
 import { isOwnName, layoutOf } from '../../base/state/index.ts';
 import { type ContainerRuntime, storageOf } from '../../runtime/container/index.ts';

@@ -1,9 +1,9 @@
 /** Whether the daemon can write to one of its directories. */
 import { constants } from 'node:fs';
 import { access, open, stat } from 'node:fs/promises';
-import { diskSpace, lackOf } from '../../base/disk-space.ts';
+import { diskSpace, lackOf } from '../../base/host/disk-space.ts';
 import { type Clock, errorText } from '../../base/index.ts';
-import { humanSize } from '../../base/size.ts';
+import { humanSize } from '../../base/text/size.ts';
 import { Probe } from './probe.ts';
 import type { DiskUsage, HostProblem } from './types.ts';
 

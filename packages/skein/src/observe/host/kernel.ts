@@ -1,9 +1,9 @@
 /** What the kernel has only so much of. The tables of the network are in `facts/host.ts`. */
 import { closeSync, readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
-import { descriptorLimit, openDescriptors } from '../../base/descriptor-limit.ts';
+import { descriptorLimit, openDescriptors } from '../../base/host/descriptor-limit.ts';
 import { ignoring } from '../../base/index.ts';
-import { bytesSize } from '../../base/size.ts';
+import { bytesSize } from '../../base/text/size.ts';
 import { watchDirectory } from '../../runtime/container/index.ts';
 import type { HostProblem, HostUsage } from './types.ts';
 

@@ -2,9 +2,9 @@
 import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { findProgram } from '../../base/find-program.ts';
+import { findProgram } from '../../base/host/find-program.ts';
+import { statOf } from '../../base/host/processes.ts';
 import { type Clock, errorText } from '../../base/index.ts';
-import { statOf } from '../../base/processes.ts';
 import type { ContainerRuntime } from '../../runtime/container/index.ts';
 import { Probe } from './probe.ts';
 import type { HostProblem } from './types.ts';

@@ -1,5 +1,5 @@
 /** The answer of `GET /skein/usage`. Types only, because the dashboard imports them. */
-import type { DiskLevel } from '../../base/disk-space.ts';
+import type { DiskLevel } from '../../base/host/disk-space.ts';
 import type { DiskUsage, HostUsage } from './types.ts';
 
 export type UsageReport = {

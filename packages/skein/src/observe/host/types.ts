@@ -1,5 +1,5 @@
 /** What a host uses, as plain JSON. Nodes of different versions exchange it. */
-import type { DiskSpace } from '../../base/disk-space.ts';
+import type { DiskSpace } from '../../base/host/disk-space.ts';
 
 export type HostUsage = {
   readonly cpu: {

@@ -1,6 +1,6 @@
 /** `.dockerignore` by Docker's rules. Clients leave out most ignored files, but send the Dockerfile and this list. */
 import { readdir, rm, rmdir } from 'node:fs/promises';
-import { IgnoreRules } from '../../base/ignore-rules.ts';
+import { IgnoreRules } from '../../base/archive/ignore-rules.ts';
 
 /** Removes the ignored files from a context. @param text of `.dockerignore`. @throws SkeinError InvalidArgument. */
 export async function removeIgnored(source: string, text: string, signal: AbortSignal): Promise<void> {

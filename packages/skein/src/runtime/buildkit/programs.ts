@@ -5,7 +5,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { getCACertificates } from 'node:tls';
-import { evidenceText } from '../../base/evidence.ts';
+import { evidenceText } from '../../base/containers/evidence.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
 import type { ResolvConf } from '../../net/discovery/index.ts';
 import { defaultHostConfig, type RegistrySettings } from '../container/index.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import { idleMs, Supervisor, type SupervisorOptions } from './supervisor.ts';
 
 const socket = `process.argv[process.argv.indexOf('--addr') + 1].slice('unix://'.length)`;

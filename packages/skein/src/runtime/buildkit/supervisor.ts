@@ -7,7 +7,7 @@ import type { ClientHttp2Session } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
-import { findProgram } from '../../base/find-program.ts';
+import { findProgram } from '../../base/host/find-program.ts';
 import {
   type Clock,
   delay,

@@ -1,5 +1,6 @@
 /** `docker commit`: makes an image from a container's changes. */
 import { SkeinError } from '../../base/index.ts';
+import { nowText } from '../../base/time/timestamps.ts';
 import type { Context } from './context.ts';
 import { layersOf, mountedRootOf } from './files/container-root.ts';
 import { type Lease, openLease, readDocument } from './images/content.ts';
@@ -16,7 +17,6 @@ import { type PackedLayer, packDifference } from './images/pack.ts';
 import { parentLabel, putRecord, storeImage } from './images/record.ts';
 import type { Container } from './lifecycle/container.ts';
 import { mergeConfig } from './oci/process.ts';
-import { nowText } from './time.ts';
 import type { CommitOptions } from './types.ts';
 
 /** Digest of an archive without entries, which is 1024 zeros. Docker adds no layer for it. */

@@ -1,6 +1,6 @@
 /** Collects what a container's host knows about why it ended, or is unhealthy. */
 import { readFile } from 'node:fs/promises';
-import type { Evidence } from '../../base/evidence.ts';
+import type { Evidence } from '../../base/containers/evidence.ts';
 import { hasCode, type Logger, unlessAborted } from '../../base/index.ts';
 import { excerptOf } from './excerpt.ts';
 import type { Container } from './lifecycle/container.ts';

@@ -10,6 +10,7 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type EngineEvent, EventBus, newHexId, silentLogger, unlessAborted } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
+import { parseTime } from '../../base/time/timestamps.ts';
 import { connectContainerd } from './containerd/client.ts';
 import { socketsOfShim } from './containerd/shim-socket.ts';
 import {
@@ -23,7 +24,6 @@ import { holdOutput, initPipes, makeFifos } from './process/fifos.ts';
 import { containerOf, type TestSettings } from './testing/containers.ts';
 import { counter, killBetweenLines } from './testing/counter.ts';
 import { busyboxArchive, streamOf } from './testing/image.ts';
-import { parseTime } from './time.ts';
 import type { ExecCreate, LogEntry, LogOptions } from './types.ts';
 
 const image = 'busybox';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromBinary } from '@bufbuild/protobuf';
-import type { Evidence } from '../../base/evidence.ts';
+import type { Evidence } from '../../base/containers/evidence.ts';
 import { invalid, retryMs } from '../../base/index.ts';
 import { commitContainer } from './commit.ts';
 import { hostAppArmor } from './confinement/apparmor.ts';

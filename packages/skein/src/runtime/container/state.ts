@@ -11,9 +11,9 @@ import {
   writeDurably,
   writeDurablySync,
 } from '../../base/state/index.ts';
+import { zeroTime } from '../../base/time/timestamps.ts';
 import type { ContainerMount } from './mounts/requested.ts';
 import type { ResolvedConfig } from './oci/process.ts';
-import { zeroTime } from './time.ts';
 import type { ContainerState, HostConfig, MountPoint } from './types.ts';
 
 const fileName = 'config.json';

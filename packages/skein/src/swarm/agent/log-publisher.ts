@@ -1,6 +1,6 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
-import { errorText, type Logger } from '../../base/index.ts';
+import { errorText, type Logger, Wakeup } from '../../base/index.ts';
 import {
   type LogMessage,
   LogMessageSchema,
@@ -9,7 +9,6 @@ import {
   type SubscriptionMessage,
 } from '../../base/swarmkit/gen/logbroker_pb.js';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
-import { Wakeup } from '../identity/index.ts';
 import type { TaskManager } from './task-manager.ts';
 import type { TaskController, TaskLogOptions } from './types.ts';
 

@@ -1,6 +1,6 @@
 import { type Duration, durationMs } from '@bufbuild/protobuf/wkt';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
-import { type Clock, delay, errorText, type Logger, SkeinError, type Timer } from '../../base/index.ts';
+import { type Clock, delay, errorText, type Logger, SkeinError, type Timer, Wakeup } from '../../base/index.ts';
 import {
   AssignmentsMessage_Type,
   Dispatcher,
@@ -16,7 +16,6 @@ import {
   connectManager,
   type ManagerConnection,
   managerRole,
-  Wakeup,
 } from '../identity/index.ts';
 import { LogPublisher } from './log-publisher.ts';
 import { watchSilence } from './silence.ts';

@@ -1,5 +1,5 @@
+import { Wakeup } from '../../base/index.ts';
 import type { TaskStatus } from '../../base/swarmkit/gen/types_pb.js';
-import { Wakeup } from '../identity/index.ts';
 
 /** Statuses per call. The rest follows in the next one. */
 const maxUpdatesPerCall = 500;

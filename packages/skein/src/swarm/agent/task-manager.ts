@@ -1,8 +1,7 @@
-import { withoutOutput } from '../../base/evidence.ts';
-import { type Clock, delay, errorText, type Logger, type RepeatedMessages } from '../../base/index.ts';
+import { withoutOutput } from '../../base/containers/evidence.ts';
+import { type Clock, delay, errorText, type Logger, type RepeatedMessages, Wakeup } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState, type TaskStatus } from '../../base/swarmkit/gen/types_pb.js';
-import { Wakeup } from '../identity/index.ts';
 import { step } from './task-step.ts';
 import type { Fitness, TaskController } from './types.ts';
 

@@ -13,7 +13,7 @@ import {
 import { ConfigSchema, MetaSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { TaskState, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import { TaskDatabase } from './task-database.ts';
 import { aborted, FakeExecutor } from './testing.ts';
 import { TemporaryError } from './types.ts';

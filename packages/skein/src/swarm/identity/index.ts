@@ -42,4 +42,3 @@ export {
   withOwnLink,
 } from './verification.ts';
 export { type ConnectionSecurity, connectTls, presentedChain } from './verified-session.ts';
-export { Wakeup } from './wakeup.ts';

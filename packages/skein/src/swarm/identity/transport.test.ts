@@ -11,7 +11,7 @@ import { createClient } from '@connectrpc/connect';
 import { silentLogger, systemClock } from '../../base/index.ts';
 import { CA } from '../../base/swarmkit/gen/ca_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import {
   type CertificateAuthority,
   createCertificateRequest,

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
-import { SessionManager } from '../../base/session-manager.ts';
+import { SessionManager } from '../../base/network/session-manager.ts';
 import { Managers } from '../../base/swarmkit/gen/managers_pb.js';
 
 test('a call fails at once if the server closes it without an answer or an error', async (t) => {

@@ -8,7 +8,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { SessionManager } from '../../base/session-manager.ts';
+import { SessionManager } from '../../base/network/session-manager.ts';
 import { verifyServer, withOwnLink } from './verification.ts';
 
 /** The client's certificate, and what it trusts. */

@@ -1,5 +1,4 @@
-import { Backoff, errorText, type Logger } from '../../base/index.ts';
-import { Wakeup } from '../identity/index.ts';
+import { Backoff, errorText, type Logger, Wakeup } from '../../base/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { ReplicationMember } from '../replication/index.ts';
 import type { Store } from '../store/index.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Logger, retryMs, SkeinError, unlessAborted } from '../../base/index.ts';
-import { type NodeIdentity, Wakeup } from '../identity/index.ts';
+import { type Logger, retryMs, SkeinError, unlessAborted, Wakeup } from '../../base/index.ts';
+import type { NodeIdentity } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { Store } from '../store/index.ts';
 import type { KeyExchange } from './group/index.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import { openStore } from '../store/index.ts';
 import { Loop } from './loop.ts';
 

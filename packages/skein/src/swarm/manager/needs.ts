@@ -1,5 +1,5 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
-import { linksLabel } from '../../base/compose-labels.ts';
+import { linksLabel } from '../../base/containers/compose-labels.ts';
 import { type Feature, hasFeature, socketLabel } from '../../base/index.ts';
 import { egressLabel, fromLabel } from '../../base/policy/index.ts';
 import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';

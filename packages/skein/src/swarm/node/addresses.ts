@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { BlockList, isIP, isIPv6, SocketAddress } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { errorText, invalid, type SkeinError } from '../../base/index.ts';
-import { unmapped } from '../../base/subnet.ts';
+import { unmapped } from '../../base/network/subnet.ts';
 
 /** Default port of the swarm's gRPC server. */
 export const defaultSwarmPort = 2377;

@@ -8,7 +8,7 @@ import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NetworkSchema, NodeSchema, SecretSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { IssuanceStatus_State, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import { FakeExecutor } from '../agent/testing.ts';
 import { NodeIdentity, workerRole } from '../identity/index.ts';
 import { startTestCluster } from '../manager/server/testing/port.ts';

@@ -11,7 +11,7 @@ import { create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import { startTestCluster } from '../manager/server/testing/port.ts';
 import { startManagerServer } from '../manager/server/testing/server.ts';
 import { joinHost, startAgent, type TestContext } from './testing-hosts.ts';

@@ -7,7 +7,7 @@ import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NodeCA } from '../../base/swarmkit/gen/ca_pb.js';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { TestClock } from '../../base/testing-clock.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
 import { createCertificateRequest, createRootCa, managerRole, NodeIdentity } from '../identity/index.ts';
 import { issuerOf } from '../manager/ca/authority.ts';
 import { OwnCertificate } from '../manager/ca/index.ts';

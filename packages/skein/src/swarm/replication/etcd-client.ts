@@ -3,7 +3,7 @@ import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { type Client, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { errorText } from '../../base/index.ts';
-import { SessionManager } from '../../base/session-manager.ts';
+import { SessionManager } from '../../base/network/session-manager.ts';
 import { headKey, type KeyChange } from './entries.ts';
 import {
   AlarmRequest_AlarmAction,

@@ -1,7 +1,7 @@
 /** The etcd that is installed on this host. */
 import { spawnSync } from 'node:child_process';
 import { statSync } from 'node:fs';
-import { findProgram } from '../../base/find-program.ts';
+import { findProgram } from '../../base/host/find-program.ts';
 import { isDiskFull } from '../../base/index.ts';
 
 const versionTimeoutMs = 5_000;

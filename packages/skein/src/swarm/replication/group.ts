@@ -1,3 +1,4 @@
+import { statOf } from '../../base/host/processes.ts';
 import {
   errorText,
   everyTick,
@@ -6,9 +7,8 @@ import {
   shortestTickMs,
   systemClock,
   unlessAborted,
+  Wakeup,
 } from '../../base/index.ts';
-import { statOf } from '../../base/processes.ts';
-import { Wakeup } from '../identity/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { NotLeader } from '../store/index.ts';
 import { Election } from './election.ts';

@@ -6,7 +6,7 @@ import { closeSync, fstatSync, mkdirSync, openSync, rmSync, statfsSync, statSync
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import koffi from 'koffi';
-import { lackOf, spaceOf } from '../../base/disk-space.ts';
+import { lackOf, spaceOf } from '../../base/host/disk-space.ts';
 import { errorText, everyTick, type Logger, RepeatedMessages } from '../../base/index.ts';
 import { namesIn } from '../../base/state/index.ts';
 

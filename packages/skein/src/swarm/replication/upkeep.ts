@@ -1,6 +1,6 @@
 /** Keeps etcd's files small, and ends its space alarm. etcd's leader does that, because nobody can lead the swarm during an alarm. */
 import { dirname } from 'node:path';
-import { diskSpace, lackOf } from '../../base/disk-space.ts';
+import { diskSpace, lackOf } from '../../base/host/disk-space.ts';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import type { StatusResponse } from './gen/rpc_pb.js';

@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream';
 import type { ZodType } from 'zod';
-import { notePassed } from '../../base/garbage.ts';
+import { notePassed } from '../../base/host/garbage.ts';
 import { errorText, invalid, SkeinError } from '../../base/index.ts';
 import { failureLine, parseAnswer } from './messages.ts';
 

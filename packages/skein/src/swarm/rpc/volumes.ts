@@ -1,8 +1,8 @@
 /** The messages about volumes between nodes, and a manager's side of them. docs/internals/protocols.md has their order. */
 import * as z from 'zod';
+import { identityShape, removalShape, successorShape } from '../../base/containers/volume-identity.ts';
 import { invalid, SkeinError } from '../../base/index.ts';
 import { VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
-import { identityShape, removalShape, successorShape } from '../../base/volume-identity.ts';
 import type { Channel } from './channel.ts';
 import type { NodeChannels } from './types.ts';
 

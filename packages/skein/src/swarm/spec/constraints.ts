@@ -1,5 +1,5 @@
 import { RpcError } from '../../base/index.ts';
-import { overlapsText, parseAddressOrSubnet } from '../../base/subnet.ts';
+import { overlapsText, parseAddressOrSubnet } from '../../base/network/subnet.ts';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 

@@ -6,7 +6,7 @@
  */
 import { create } from '@bufbuild/protobuf';
 import { closest, didYouMean, RpcError, rpcInvalid } from '../../base/index.ts';
-import { contains, familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../../base/subnet.ts';
+import { contains, familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../../base/network/subnet.ts';
 import { type PortConfig, PortConfig_Protocol, PortScopeSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { parseConstraints } from './constraints.ts';
 import { invalidLabel, type Labels, quoted } from './problems.ts';

@@ -1,4 +1,11 @@
 /** Decides whether a node's copy of a volume is the one that a task may use. Nodes have the last word, and managers look ahead. */
+
+import {
+  isRetired,
+  lastGeneration,
+  type VolumeIdentity,
+  type VolumeRemoval,
+} from '../../base/containers/volume-identity.ts';
 import {
   type ExpectedVolume,
   VolumeClaim_Need as Need,
@@ -6,7 +13,6 @@ import {
   type Task,
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
-import { isRetired, lastGeneration, type VolumeIdentity, type VolumeRemoval } from '../../base/volume-identity.ts';
 
 export type Expected = Pick<ExpectedVolume, 'volume' | 'data' | 'generation' | 'need'>;
 

@@ -1,5 +1,5 @@
 /** Computes the identities of a move's source and target. */
-import type { Successor, VolumeIdentity } from '../../base/volume-identity.ts';
+import type { Successor, VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import { type CopyFacts, checkCopy, type Expected, type Refusal } from './volume-check.ts';
 
 /** @returns the identity as it was before this move sealed the copy. */

@@ -1,6 +1,7 @@
 /** The labels and driver options that say how a task depends on its volumes. */
+
+import { isSystemPath } from '../../base/host/system-path.ts';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { isSystemPath } from '../../base/system-path.ts';
 import { choiceProblems, type Labels } from './problems.ts';
 
 /** Of a service. */

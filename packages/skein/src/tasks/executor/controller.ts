@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { create } from '@bufbuild/protobuf';
-import { mayFinish } from '../../base/compose-labels.ts';
-import { evidenceText, withEvidence } from '../../base/evidence.ts';
+import { mayFinish } from '../../base/containers/compose-labels.ts';
+import { evidenceText, withEvidence } from '../../base/containers/evidence.ts';
 import {
   errorText,
   hasCode,

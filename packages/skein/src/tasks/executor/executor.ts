@@ -1,6 +1,5 @@
 import { arch, cpus, totalmem } from 'node:os';
 import { create } from '@bufbuild/protobuf';
-import { type Plugin, scopePlugin } from '../../base/features.ts';
 import {
   builtInFeaturePlugins,
   hostAccessOf,
@@ -8,6 +7,7 @@ import {
   RepeatedMessages,
   requireAllowed,
 } from '../../base/index.ts';
+import { type Plugin, scopePlugin } from '../../base/swarmkit/features.ts';
 import type { PolicyRules } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {

@@ -1,6 +1,6 @@
 /** Converts the mounts of a task to those of its container. */
 
-import { type SocketRole, socketRoleOf } from '../../base/host-access.ts';
+import { type SocketRole, socketRoleOf } from '../../base/containers/host-access.ts';
 import { invalid } from '../../base/index.ts';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_BindOptions_Propagation, Mount_Type } from '../../base/swarmkit/gen/types_pb.js';

@@ -1,5 +1,10 @@
 /** Translates a task's networks and ports for `net/sandbox/`. */
-import { containerNamesLabel, deploymentLabel, linksLabel, servesEarlyLabel } from '../../base/compose-labels.ts';
+import {
+  containerNamesLabel,
+  deploymentLabel,
+  linksLabel,
+  servesEarlyLabel,
+} from '../../base/containers/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';

@@ -4,7 +4,7 @@ import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Strea
 import { addAbortSignal, type Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, hasCode, type Limit, printable, retryMs, SkeinError } from '../../base/index.ts';
-import { breakOff, superviseTunnel, tunnelOptions, tunnelPaths } from '../../base/tunnel.ts';
+import { breakOff, superviseTunnel, tunnelOptions, tunnelPaths } from '../../base/network/forward.ts';
 import type { ChosenTask } from '../exec/index.ts';
 import { ForwardSocket } from './forward-socket.ts';
 

@@ -4,7 +4,7 @@
  */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { notePassed } from '../../base/garbage.ts';
+import { notePassed } from '../../base/host/garbage.ts';
 
 const slabBytes = 128 * 1024;
 /** An outlet pauses its source while it holds this many slabs. */

@@ -9,7 +9,7 @@ import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { invalid } from '../../base/index.ts';
-import { breakOff, joinConnections, onEnd } from '../../base/tunnel.ts';
+import { breakOff, joinConnections, onEnd } from '../../base/network/forward.ts';
 import type { Channel } from '../../swarm/rpc/index.ts';
 import { headerBytes, Outlet, readAll } from './pump.ts';
 

@@ -4,7 +4,7 @@
  */
 import { createInterface } from 'node:readline';
 import * as z from 'zod';
-import { identityShape, type VolumeIdentity } from '../../base/volume-identity.ts';
+import { identityShape, type VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import type { Volume } from '../../runtime/container/types.ts';
 import { type Channel, sendStream, volumeFrames } from '../../swarm/rpc/index.ts';
 import { flush, run, start, untilEnded } from './programs.ts';

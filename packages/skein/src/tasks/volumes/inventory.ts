@@ -1,5 +1,5 @@
 /** Lists a node's volumes for the managers. */
-import { findProgram } from '../../base/find-program.ts';
+import { findProgram } from '../../base/host/find-program.ts';
 import { anonymousLabel, fileSystemOf, ifDeadMount, userFiles } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import {

@@ -1,6 +1,6 @@
 /** Tells a prune whether a service needs a volume that no container mounts. Workers ask a manager. */
 import * as z from 'zod';
-import { isRetired, lastGeneration } from '../../base/volume-identity.ts';
+import { isRetired, lastGeneration } from '../../base/containers/volume-identity.ts';
 import type { Volume, Volumes } from '../../runtime/container/types.ts';
 import { isPrunable } from '../../swarm/manager/index.ts';
 import { slotLabel } from '../../swarm/spec/index.ts';

@@ -2,7 +2,7 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Duplex, Readable, Writable } from 'node:stream';
-import { notePassed } from '../../base/garbage.ts';
+import { notePassed } from '../../base/host/garbage.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
 
 const keptErrorLength = 1_000;

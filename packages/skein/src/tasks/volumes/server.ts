@@ -1,9 +1,9 @@
 /** Carries out the managers' orders about volumes, and lets the target of a move read its source. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isSameIdentity } from '../../base/containers/volume-identity.ts';
 import { ifCode, KeyedQueue, Limit, loadExisting, newHexId, SkeinError } from '../../base/index.ts';
 import { removeDurably, writeDurably } from '../../base/state/index.ts';
-import { isSameIdentity } from '../../base/volume-identity.ts';
 import { transientArrival, userFiles } from '../../runtime/container/index.ts';
 import {
   type Caller,

@@ -1,7 +1,7 @@
 /** The addresses at which a host may join the swarm. */
 import { lookup } from 'node:dns/promises';
 import { CommandError } from '../../../base/command-error.ts';
-import { overlapsText, parseSubnet } from '../../../base/subnet.ts';
+import { overlapsText, parseSubnet } from '../../../base/network/subnet.ts';
 import type { Server } from './server.ts';
 import type { Facts } from './survey.ts';
 

@@ -3,7 +3,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import type { AccessRequest } from '../../../base/engine-api/index.ts';
 import { errorText } from '../../../base/errors.ts';
 import { readTextFile } from '../../../base/input/files.ts';
-import { shellWord } from '../../../base/shell-word.ts';
+import { shellWord } from '../../../base/text/shell-word.ts';
 import type { Context } from '../../command/command.ts';
 import { Daemon } from './daemon.ts';
 import { readSwarm } from './join-plan.ts';

@@ -1,7 +1,7 @@
 /** Puts Skein's package on a host, and installs it. Both steps may be interrupted and repeated. */
 import { hash } from 'node:crypto';
 import { pipeline } from 'node:stream/promises';
-import { shellWord } from '../../../base/shell-word.ts';
+import { shellWord } from '../../../base/text/shell-word.ts';
 import type { Package } from './deb.ts';
 import { type Server, socketPath, waitMark } from './server.ts';
 

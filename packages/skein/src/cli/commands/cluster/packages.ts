@@ -2,9 +2,9 @@
 import { hash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { withTimeout } from '../../../base/clock.ts';
 import { CommandError } from '../../../base/command-error.ts';
 import { errorText } from '../../../base/errors.ts';
+import { withTimeout } from '../../../base/time/clock.ts';
 import { readUserFile } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
 import { type Checked, unsupported } from './checks.ts';

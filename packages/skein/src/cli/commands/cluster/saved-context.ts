@@ -1,6 +1,6 @@
 /** The context that leads to a cluster's manager. */
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
-import { asObject, asText } from '../../../base/json.ts';
+import { asObject, asText } from '../../../base/text/json.ts';
 import { ContextStore, dockerEndpoint } from '../../client/contexts.ts';
 import { managersAmong } from '../../client/managers.ts';
 import { currentContext, saveChoice } from '../../client/target.ts';

@@ -6,8 +6,8 @@ import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, type Header, type Pack } from 'tar-stream';
+import { addFile, headerOf, packWith, permissions } from '../../../base/archive/tar.ts';
 import { CommandError } from '../../../base/command-error.ts';
-import { addFile, headerOf, packWith, permissions } from '../../../base/tar.ts';
 import { renamed } from './copy-place.ts';
 
 /** Packs a file or directory into an archive whose top-level entry is called `name`. */

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
-import { parseDevice as readDevice } from '../../../base/devices.ts';
+import { parseDevice as readDevice } from '../../../base/containers/devices.ts';
 import type {
   ContainerCreate,
   Device,
@@ -16,7 +16,7 @@ import type {
 import { errorText } from '../../../base/errors.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
 import { keyValues } from '../../../base/input/words.ts';
-import { parseJson } from '../../../base/json.ts';
+import { parseJson } from '../../../base/text/json.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { givenFlags } from '../../command/given.ts';

@@ -2,7 +2,7 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { ClusterDisks, ClusterPrune, DiskSizes } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { printable } from '../../../base/printable.ts';
+import { printable } from '../../../base/text/printable.ts';
 import type { Context } from '../../command/command.ts';
 import { humanSize, type Listing, printList } from '../../output/index.ts';
 import { deletionLines } from '../image.ts';

@@ -2,7 +2,7 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { ClusterVolume, ClusterVolumes, VolumeAssignment } from '../../../base/engine-api/index.ts';
 import { copy } from '../../../base/engine-client/demultiplex.ts';
-import { naturalOrder } from '../../../base/natural-order.ts';
+import { naturalOrder } from '../../../base/text/natural-order.ts';
 import { type Context, command } from '../../command/command.ts';
 import { humanSize, type Listing, type ListOptions, printList } from '../../output/index.ts';
 import { openInput } from '../input-file.ts';

@@ -3,8 +3,8 @@ import { type ChildProcessWithoutNullStreams, execFile } from 'node:child_proces
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { promisify } from 'node:util';
-import { unlessAborted, withTimeout } from '../../../base/clock.ts';
-import { tunnelPaths } from '../../../base/tunnel.ts';
+import { tunnelPaths } from '../../../base/network/forward.ts';
+import { unlessAborted, withTimeout } from '../../../base/time/clock.ts';
 import type { SshHost } from '../../client/host.ts';
 import type { Environment } from '../../client/settings.ts';
 import { sshLogin, startSsh } from '../../client/ssh.ts';

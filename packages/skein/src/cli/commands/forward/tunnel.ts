@@ -3,7 +3,13 @@ import type { ClientHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { breakOff, joinConnections, superviseTunnel, tunnelOptions, tunnelPaths } from '../../../base/tunnel.ts';
+import {
+  breakOff,
+  joinConnections,
+  superviseTunnel,
+  tunnelOptions,
+  tunnelPaths,
+} from '../../../base/network/forward.ts';
 
 export class Tunnel implements Disposable {
   /** Resolves with the reason. */

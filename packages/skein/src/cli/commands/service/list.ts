@@ -1,8 +1,8 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { PortConfig, Service } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { naturalOrder } from '../../../base/natural-order.ts';
-import { printable } from '../../../base/printable.ts';
+import { naturalOrder } from '../../../base/text/natural-order.ts';
+import { printable } from '../../../base/text/printable.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { type Listing, printList, shortId } from '../../output/index.ts';

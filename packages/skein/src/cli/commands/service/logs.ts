@@ -2,7 +2,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { NameResolver } from '../../../base/engine-client/names.ts';
-import { printable } from '../../../base/printable.ts';
+import { printable } from '../../../base/text/printable.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { shortId, timestampOf } from '../../output/index.ts';

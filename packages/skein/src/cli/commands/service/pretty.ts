@@ -1,4 +1,3 @@
-import { goDuration } from '../../../base/duration.ts';
 import type {
   ContainerSpec,
   Driver,
@@ -12,6 +11,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../../base/engine-api/index.ts';
+import { goDuration } from '../../../base/time/duration.ts';
 import { ago, bytesSize } from '../../output/index.ts';
 import { imageWithoutDigest } from '../tasks.ts';
 

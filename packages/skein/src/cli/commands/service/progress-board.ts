@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream';
 import { type ServiceProgress, stateNumber, type TaskProgress } from '../../../base/engine-client/progress.ts';
-import { printable } from '../../../base/printable.ts';
+import { printable } from '../../../base/text/printable.ts';
 import { ellipsis } from '../../output/index.ts';
 import { verbatim } from '../../output/terminal.ts';
 

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
+import { withoutOutput } from '../../../base/containers/evidence.ts';
 import type { Service, Task } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { activeNodes, readProgress, stateOf } from '../../../base/engine-client/progress.ts';
 import { isForced, requireSchedule } from '../../../base/engine-client/schedule.ts';
-import { withoutOutput } from '../../../base/evidence.ts';
-import { printable } from '../../../base/printable.ts';
+import { printable } from '../../../base/text/printable.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { ProgressBoard } from './progress-board.ts';

@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import type { Json } from '../../../base/json.ts';
+import type { Json } from '../../../base/text/json.ts';
 import { type Ending, RecordingEngine } from './testing.ts';
 
 const application = join(import.meta.dirname, '../../../../../../e2e/faults/application');

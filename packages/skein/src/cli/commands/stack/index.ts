@@ -1,5 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
-import { naturalOrder } from '../../../base/natural-order.ts';
+import { naturalOrder } from '../../../base/text/natural-order.ts';
 import { removeStack, tasksGone } from '../../../compose/deploy/remove.ts';
 import { checkedName, labelled, stackOf } from '../../../compose/stack-objects.ts';
 import { command } from '../../command/command.ts';

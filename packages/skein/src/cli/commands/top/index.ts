@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { CommandError } from '../../../base/command-error.ts';
 import { errorText } from '../../../base/errors.ts';
-import { parseExactJson } from '../../../base/json-text.ts';
+import { parseExactJson } from '../../../base/text/json-text.ts';
 import type { FlowsUpdate } from '../../../observe/traffic/types.ts';
 import type { Context } from '../../command/command.ts';
 import { printableData, verbatim } from '../../output/terminal.ts';

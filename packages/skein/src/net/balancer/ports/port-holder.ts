@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { endianness } from 'node:os';
 import { type NetworkNamespace, normalizeAddress } from '@skein/netlink';
-import { allProcesses, fromProc, openFilesOf, programOf } from '../../../base/processes.ts';
+import { allProcesses, fromProc, openFilesOf, programOf } from '../../../base/host/processes.ts';
 import { overlap, type PortPlace } from './port-place.ts';
 
 /** Columns of /proc/net/tcp and udp: local address, state, inode. */

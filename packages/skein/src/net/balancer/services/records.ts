@@ -3,7 +3,7 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import { fromBinary } from '@bufbuild/protobuf';
 import { type Family, normalizeAddress } from '@skein/netlink';
-import { parseSubnet } from '../../../base/subnet.ts';
+import { parseSubnet } from '../../../base/network/subnet.ts';
 import { type EndpointRecord, type PortConfig, PortConfig_Protocol } from '../../discovery/gen/agent_pb.js';
 import { PeerRecordSchema } from '../../overlay/gen/overlay_pb.js';
 import { readSubnets } from './masqueraded-subnets.ts';

@@ -1,9 +1,9 @@
 /** Bridges that a daemon with another data root has left on this host. They hold names and subnets until a reboot. */
 
 import { type Link, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { isSkeinDaemon } from '../../../base/host/own-processes.ts';
+import { allProcesses, processLink } from '../../../base/host/processes.ts';
 import { SkeinError } from '../../../base/index.ts';
-import { isSkeinDaemon } from '../../../base/own-processes.ts';
-import { allProcesses, processLink } from '../../../base/processes.ts';
 import { isOurAlias } from '../../links/index.ts';
 
 /** A port of docker_gwbridge whose owner is not a container: the entrance of the routing mesh, which nothing else removes. */

@@ -1,7 +1,7 @@
 /** Reviews the open TCP connections of a container after a change of rules. The programs judge only opening packets. */
 import { listListeners, type NetworkNamespace, TcpConnections } from '@skein/netlink';
+import { unmapped } from '../../../base/network/subnet.ts';
 import { decide, type Member, type RuleSet, type Verdict } from '../../../base/policy/index.ts';
-import { unmapped } from '../../../base/subnet.ts';
 import type { VerdictCount } from './types.ts';
 
 export interface ReviewedEndpoint {

@@ -1,6 +1,6 @@
 /** Addresses that are used twice, networks that are full, and subnets that hosts route elsewhere. */
 
-import { overlapsText } from '../../../base/subnet.ts';
+import { overlapsText } from '../../../base/network/subnet.ts';
 import type { ClusterFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';

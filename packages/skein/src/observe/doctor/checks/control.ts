@@ -1,5 +1,5 @@
 /** Whether nodes reach each other on the ports of the swarm. */
-import { overlapsText } from '../../../base/subnet.ts';
+import { overlapsText } from '../../../base/network/subnet.ts';
 import type { HostFacts, ReachFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';

@@ -1,7 +1,7 @@
 /** The data root's file system is low on space: what takes the room, and the gentlest way to get some. */
-import { lackOf, shortfallOf } from '../../../base/disk-space.ts';
-import { shellWord } from '../../../base/shell-word.ts';
-import { humanSize } from '../../../base/size.ts';
+import { lackOf, shortfallOf } from '../../../base/host/disk-space.ts';
+import { shellWord } from '../../../base/text/shell-word.ts';
+import { humanSize } from '../../../base/text/size.ts';
 import type { DiskConsumer, DiskContents } from '../../host/disk-contents.ts';
 import type { HostFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';

@@ -1,5 +1,5 @@
 /** Whether each manager's etcd runs, and has room for changes. */
-import { bytesSize } from '../../../base/size.ts';
+import { bytesSize } from '../../../base/text/size.ts';
 import type { HostFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';

@@ -1,5 +1,5 @@
 /** Programs that count as running, but do not work. */
-import { memoryLimitIn, withEvidence } from '../../../base/evidence.ts';
+import { memoryLimitIn, withEvidence } from '../../../base/containers/evidence.ts';
 import type { ContainerFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';

@@ -1,5 +1,5 @@
 /** Published ports whose labels `skein.publish.*` match no node, so that they are closed everywhere. */
-import { overlapsText } from '../../../base/subnet.ts';
+import { overlapsText } from '../../../base/network/subnet.ts';
 import type { ScopedPortFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';

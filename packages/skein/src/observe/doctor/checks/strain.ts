@@ -1,8 +1,8 @@
 /** Containers that run, but suffer from a limit or lack something. */
-import { outOfMemoryText } from '../../../base/evidence.ts';
-import { printable } from '../../../base/printable.ts';
-import { shellWord } from '../../../base/shell-word.ts';
-import { bytesSize } from '../../../base/size.ts';
+import { outOfMemoryText } from '../../../base/containers/evidence.ts';
+import { printable } from '../../../base/text/printable.ts';
+import { shellWord } from '../../../base/text/shell-word.ts';
+import { bytesSize } from '../../../base/text/size.ts';
 import type { MountFacts, StrainFacts } from '../task-facts.ts';
 import type { Finding } from '../types.ts';
 import { plural, shortName, type View } from '../view.ts';

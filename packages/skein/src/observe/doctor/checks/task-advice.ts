@@ -1,7 +1,7 @@
 /** The advice that fits the reason for which a service's tasks fail or wait. */
-import { evidenceIn, memoryLimitIn } from '../../../base/evidence.ts';
-import { shellWord } from '../../../base/shell-word.ts';
-import { bytesSize } from '../../../base/size.ts';
+import { evidenceIn, memoryLimitIn } from '../../../base/containers/evidence.ts';
+import { shellWord } from '../../../base/text/shell-word.ts';
+import { bytesSize } from '../../../base/text/size.ts';
 import type { ReplicaFacts } from '../facts.ts';
 import type { PlacementFacts } from '../task-facts.ts';
 

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { type Client, Code, ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { type ErrorCode, SkeinError } from '../../../base/index.ts';
-import { SessionManager } from '../../../base/session-manager.ts';
+import { SessionManager } from '../../../base/network/session-manager.ts';
 import { Containers } from '../gen/containers_pb.js';
 import { Content } from '../gen/content_pb.js';
 import { Diff } from '../gen/diff_pb.js';

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openFilesOf, processFile } from '../../../base/processes.ts';
+import { openFilesOf, processFile } from '../../../base/host/processes.ts';
 import { containerdNamespace } from './client.ts';
 import { isListening } from './supervisor.ts';
 

@@ -5,8 +5,8 @@
  */
 
 import { rm } from 'node:fs/promises';
+import { allProcesses, commandLineOf, parentOf, processLink, signalProcess } from '../../../base/host/processes.ts';
 import type { Logger } from '../../../base/index.ts';
-import { allProcesses, commandLineOf, parentOf, processLink, signalProcess } from '../../../base/processes.ts';
 import { Status } from '../gen/task_types_pb.js';
 import { type Containerd, containerdNamespace, unlessNotFound } from './client.ts';
 import { socketsOfShim } from './shim-socket.ts';

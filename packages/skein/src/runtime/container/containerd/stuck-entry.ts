@@ -8,8 +8,8 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { allProcesses, processEntries, processFile, signalProcess, statOf } from '../../../base/host/processes.ts';
 import type { Logger } from '../../../base/index.ts';
-import { allProcesses, processEntries, processFile, signalProcess, statOf } from '../../../base/processes.ts';
 
 /** Interval between two looks at a process, in milliseconds. It is stuck if nothing has happened in between. */
 const defaultLookMs = 5_000;

@@ -9,6 +9,7 @@ import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/prom
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { processFile, processLink, signalProcess } from '../../../base/host/processes.ts';
 import {
   Backoff,
   errorText,
@@ -20,7 +21,6 @@ import {
   untilTick,
   waitUntil,
 } from '../../../base/index.ts';
-import { processFile, processLink, signalProcess } from '../../../base/processes.ts';
 import { writeDurably, writeDurablySync } from '../../../base/state/index.ts';
 
 /** Paths of a supervised containerd: its data on disk, its runtime state, its socket. */

@@ -1,8 +1,8 @@
 /** Health checks: runs probes and applies Docker's rules to their results (moby daemon/health.go). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Logger, longestTimeoutMs } from '../../../base/index.ts';
+import { formatTime, nowNanoseconds } from '../../../base/time/timestamps.ts';
 import { isUnavailable } from '../containerd/client.ts';
-import { formatTime, nowNanoseconds } from '../time.ts';
 import type { ContainerState, Healthcheck } from '../types.ts';
 
 type Health = NonNullable<ContainerState['Health']>;

@@ -1,7 +1,7 @@
 /** Detects and removes the compression of archives by their first bytes (gzip RFC 1952, zstd RFC 8878). */
 import { PassThrough, pipeline, type Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import { notePassed } from '../../../base/garbage.ts';
+import { notePassed } from '../../../base/host/garbage.ts';
 import { mediaTypes } from './manifest.ts';
 
 const gzipMagic = Buffer.from([0x1f, 0x8b]);

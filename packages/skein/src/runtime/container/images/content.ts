@@ -3,7 +3,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
-import { notePassed } from '../../../base/garbage.ts';
+import { notePassed } from '../../../base/host/garbage.ts';
 import { invalid, retryMs, SkeinError } from '../../../base/index.ts';
 import {
   applyTimeoutMs,

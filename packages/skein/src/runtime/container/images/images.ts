@@ -1,13 +1,13 @@
 /** The images of this host: lists, inspects, tags and removes them by Docker's rules. */
 import type { Readable } from 'node:stream';
 import { type EventBus, invalid, loadExisting, SkeinError, shortId } from '../../../base/index.ts';
+import { nowText } from '../../../base/time/timestamps.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import { RepositoryClient } from '../registry/client.ts';
 import { checkLogin } from '../registry/login.ts';
 import { resolveReference } from '../registry/resolve.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
-import { nowText } from '../time.ts';
 import type {
   BuildStore,
   Filters,

@@ -1,7 +1,7 @@
 /** `docker import`: turns the archive of a root file system into an image with one layer. */
 import type { Readable } from 'node:stream';
+import { nowText } from '../../../base/time/timestamps.ts';
 import type { Containerd } from '../containerd/client.ts';
-import { nowText } from '../time.ts';
 import { decompressed } from './archive.ts';
 import { openLease, writeBlob } from './content.ts';
 import { applyChanges } from './instructions.ts';

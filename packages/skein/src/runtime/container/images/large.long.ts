@@ -13,7 +13,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { pack } from 'tar-stream';
 import { EventBus, silentLogger } from '../../../base/index.ts';
-import { dial } from '../dial.ts';
+import { dial } from '../../../base/network/dial.ts';
 import { openContainerRuntime } from '../index.ts';
 
 const mebibyte = 1024 ** 2;

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import { invalid } from '../../../base/index.ts';
-import { goElement, goObject } from '../go-json.ts';
+import { goElement, goObject } from '../../../base/text/go-json.ts';
 
 export const mediaTypes = {
   dockerManifest: 'application/vnd.docker.distribution.manifest.v2+json',

@@ -1,11 +1,11 @@
 /** `docker pull`: gets the manifest for this platform, then config and layers. Each layer is unpacked while later ones arrive. */
 import { EventEmitter, on } from 'node:events';
-import { unlessAborted } from '../../../base/clock.ts';
 import { invalid, SkeinError, shortId } from '../../../base/index.ts';
+import { unlessAborted } from '../../../base/time/clock.ts';
+import { nowText } from '../../../base/time/timestamps.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { RepositoryClient } from '../registry/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
-import { nowText } from '../time.ts';
 import type { PullProgress, RegistryAuth } from '../types.ts';
 import { hasBlob, keepSnapshot, type Lease, openLease, writeBlob } from './content.ts';
 import { findCurrent, type ImageDocuments } from './current.ts';

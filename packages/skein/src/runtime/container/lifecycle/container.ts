@@ -4,8 +4,9 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { livenessOf } from '../../../base/host/processes.ts';
 import { errorText, isDiskFull, longestTimeoutMs, SerialQueue, SkeinError } from '../../../base/index.ts';
-import { livenessOf } from '../../../base/processes.ts';
+import { formatTime, nowText } from '../../../base/time/timestamps.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from '../containerd/client.ts';
 import { withinEntryTime } from '../containerd/stuck-entry.ts';
 import { type Context, cgroupOf } from '../context.ts';
@@ -18,7 +19,6 @@ import { validateLimits } from '../oci/limits.ts';
 import { deleteTask, type Exit, waitForExit } from '../process/exit.ts';
 import { ContainerStreams } from '../process/streams.ts';
 import type { ContainerRecord } from '../state.ts';
-import { formatTime, nowText } from '../time.ts';
 import type {
   CgroupCounters,
   ContainerState,

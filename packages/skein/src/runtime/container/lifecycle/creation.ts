@@ -1,6 +1,7 @@
 /** Creates and removes containers: checks the request, and handles record, files, snapshot and volumes. */
 import { join } from 'node:path';
 import { invalid } from '../../../base/index.ts';
+import { nowText } from '../../../base/time/timestamps.ts';
 import type { Context } from '../context.ts';
 import { type ContainerDefaults, stockRuntime } from '../defaults.ts';
 import { type ContainerMount, givenMounts } from '../mounts/requested.ts';
@@ -15,7 +16,6 @@ import { securityOptions } from '../oci/security.ts';
 import { deleteTask } from '../process/exit.ts';
 import { checkLogConfig } from '../process/log-config.ts';
 import { type ContainerRecord, initialState } from '../state.ts';
-import { nowText } from '../time.ts';
 import type { ContainerCreate } from '../types.ts';
 import { findInit } from './init.ts';
 import {

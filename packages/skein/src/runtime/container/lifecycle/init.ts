@@ -1,5 +1,5 @@
 /** The init process for `--init`. It runs the container's command, forwards signals and reaps orphans. */
-import { findProgram } from '../../../base/find-program.ts';
+import { findProgram } from '../../../base/host/find-program.ts';
 
 /** Its path inside containers (moby daemon/config: DefaultInitBinary at /sbin/docker-init). */
 export const initPath = '/sbin/docker-init';

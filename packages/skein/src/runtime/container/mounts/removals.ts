@@ -1,8 +1,8 @@
 /** The volumes with an identity that users have removed from this host. Without an entry, a task waits for its volume. */
 import { join } from 'node:path';
 import * as z from 'zod';
+import { removalShape, type VolumeRemoval } from '../../../base/containers/volume-identity.ts';
 import { DamagedState, json, readStored, writeDurably } from '../../../base/state/index.ts';
-import { removalShape, type VolumeRemoval } from '../../../base/volume-identity.ts';
 
 /** No volume has such a name. The file is lost together with the volumes' disk. */
 const fileName = '.removed.json';

@@ -8,6 +8,12 @@ import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
+import {
+  identityShape,
+  isRetired,
+  type VolumeIdentity,
+  type VolumeRemoval,
+} from '../../../base/containers/volume-identity.ts';
 import { type EventBus, ifCode, KeyedQueue, newHexId, SkeinError } from '../../../base/index.ts';
 import {
   DamagedState,
@@ -19,7 +25,6 @@ import {
   renameDurably,
   writeDurably,
 } from '../../../base/state/index.ts';
-import { identityShape, isRetired, type VolumeIdentity, type VolumeRemoval } from '../../../base/volume-identity.ts';
 import { volumePath } from '../oci/mounts.ts';
 import { VolumeDrivers } from '../plugins/drivers.ts';
 import type { PluginState, Volume, VolumeRequest, Volumes } from '../types.ts';

@@ -1,7 +1,7 @@
 /** A managed plugin's config.json, the privileges that it needs, and what users may set. */
 import * as z from 'zod';
 import { invalid } from '../../../base/index.ts';
-import { goElement, goObject } from '../go-json.ts';
+import { goElement, goObject } from '../../../base/text/go-json.ts';
 import { parse } from '../images/manifest.ts';
 
 export const configType = 'application/vnd.docker.plugin.v1+json';

@@ -4,7 +4,7 @@ import type { RequestOptions } from 'node:https';
 import { extname, join } from 'node:path';
 import * as z from 'zod';
 import { namesIn } from '../../../base/state/index.ts';
-import { goObject } from '../go-json.ts';
+import { goObject } from '../../../base/text/go-json.ts';
 import { parse } from '../images/manifest.ts';
 import type { Endpoint } from './driver.ts';
 

@@ -5,7 +5,7 @@ import type { RequestOptions } from 'node:https';
 import { posix } from 'node:path';
 import * as z from 'zod';
 import { errorText, printable, SkeinError } from '../../../base/index.ts';
-import { goObject } from '../go-json.ts';
+import { goObject } from '../../../base/text/go-json.ts';
 import { DeadMount } from '../user-paths/index.ts';
 
 const mediaType = 'application/vnd.docker.plugins.v1.2+json';

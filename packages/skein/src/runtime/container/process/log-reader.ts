@@ -1,6 +1,6 @@
 /** Reads json-file logs in blocks, so that memory use depends neither on the log's size nor on the client's speed. */
 import type { FileHandle } from 'node:fs/promises';
-import { parseTime } from '../time.ts';
+import { parseTime } from '../../../base/time/timestamps.ts';
 import type { LogEntry, LogOptions } from '../types.ts';
 import { decodeEntry } from './json-log.ts';
 

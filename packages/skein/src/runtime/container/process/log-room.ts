@@ -1,6 +1,6 @@
 /** Stops a log shortly before the disk is full. The rest is for the managers, containerd and volumes. */
 import { statfsSync } from 'node:fs';
-import { lackOf, spaceOf } from '../../../base/disk-space.ts';
+import { lackOf, spaceOf } from '../../../base/host/disk-space.ts';
 
 /** The bytes that a log may write between two looks at the disk. */
 const uncheckedBytes = 256 * 1024;

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { PassThrough, Readable } from 'node:stream';
 import type { Logger } from '../../../base/index.ts';
-import { nowText } from '../time.ts';
+import { nowText } from '../../../base/time/timestamps.ts';
 import type { ProcessStreams } from '../types.ts';
 import { LineSplitter, maximumLineBytes } from './json-log.ts';
 import type { LogFile } from './log-file.ts';

@@ -1,7 +1,7 @@
 /** Authentication with a registry: basic, and the token scheme of the distribution specification (spec/auth/token). */
 import * as z from 'zod';
 import { SkeinError } from '../../../base/index.ts';
-import { goObject } from '../go-json.ts';
+import { goObject } from '../../../base/text/go-json.ts';
 import type { RegistryAuth } from '../types.ts';
 import { boundedJson } from './bounded.ts';
 import type { RegistryRequest } from './connection.ts';

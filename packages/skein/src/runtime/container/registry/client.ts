@@ -1,7 +1,7 @@
 /** Reads from one repository of a registry (OCI distribution specification v2), and from its mirrors. */
 import * as z from 'zod';
 import { invalid, SkeinError } from '../../../base/index.ts';
-import { goObject } from '../go-json.ts';
+import { goObject } from '../../../base/text/go-json.ts';
 import { type Descriptor, digestOf, manifestType, maximumDocumentBytes, mediaTypes } from '../images/manifest.ts';
 import { familiarName, type Reference } from '../images/references.ts';
 import { boundedBytes, boundedJson, decodedBody } from './bounded.ts';

@@ -1,6 +1,6 @@
 /** Credentials as clients send them: base64 of Docker's AuthConfig. */
 import * as z from 'zod';
-import { goObject } from '../go-json.ts';
+import { goObject } from '../../../base/text/go-json.ts';
 import type { RegistryAuth } from '../types.ts';
 
 const text = z.string().default('');

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as z from 'zod';
 import { type ErrorCode, SkeinError } from '../../../base/index.ts';
-import { goObject } from '../go-json.ts';
+import { goObject } from '../../../base/text/go-json.ts';
 import { boundedText } from './bounded.ts';
 
 /** A failure that another attempt may not have. */

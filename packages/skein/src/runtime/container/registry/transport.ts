@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createSecureContext, getCACertificates } from 'node:tls';
 import type { Agent, buildConnector, Dispatcher, ProxyAgent } from 'undici';
 import { errorText, invalid, SkeinError } from '../../../base/index.ts';
-import { dial } from '../dial.ts';
+import { dial } from '../../../base/network/dial.ts';
 import { addressList, type Endpoint } from './endpoints.ts';
 import { exchange, type RegistryRequest } from './exchange.ts';
 import type { RegistrySettings } from './settings.ts';

@@ -1,5 +1,5 @@
 /** systemd's journal, in its native protocol, with the fields of Docker's driver. */
-import { formatTime } from '../time.ts';
+import { formatTime } from '../../../base/time/timestamps.ts';
 import type { LinePiece, LogDriver } from './types.ts';
 
 const journalSocket = '/run/systemd/journal/socket';

@@ -11,9 +11,9 @@ import { decode, decodeMultiStream, type ExtData, encode } from '@msgpack/msgpac
 import { pino } from 'pino';
 import { RepeatedMessages, silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
+import { formatTime, nowNanoseconds } from '../../../base/time/timestamps.ts';
 import { checkLogConfig } from '../process/log-config.ts';
 import { LogFile } from '../process/log-file.ts';
-import { formatTime, nowNanoseconds } from '../time.ts';
 import { LogShipper, remoteDrivers } from './index.ts';
 import { openTarget } from './target.ts';
 import type { LogMessage, LogOrigin } from './types.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, isIP, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, createSecureContext } from 'node:tls';
-import { dial } from '../dial.ts';
+import { dial } from '../../../base/network/dial.ts';
 import { reach, storageOf, userFiles } from '../user-paths/index.ts';
 import type { Delivery, LogAddress } from './types.ts';
 

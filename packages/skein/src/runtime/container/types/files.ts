@@ -1,7 +1,7 @@
 /** Volumes, and the files of containers. */
 
 import type { Readable } from 'node:stream';
-import type { VolumeIdentity, VolumeRemoval } from '../../../base/volume-identity.ts';
+import type { VolumeIdentity, VolumeRemoval } from '../../../base/containers/volume-identity.ts';
 import type { PluginState } from './plugins.ts';
 
 /** Docker's Volume. */

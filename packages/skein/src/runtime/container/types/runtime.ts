@@ -1,6 +1,6 @@
 /** The containers of this host. */
 
-import type { Evidence } from '../../../base/evidence.ts';
+import type { Evidence } from '../../../base/containers/evidence.ts';
 import type { ContainerCreate, HostConfig, RestartPolicy } from './config.ts';
 import type { ContainerFiles, Volumes } from './files.ts';
 import type { CommitOptions, Images } from './images.ts';

@@ -1,6 +1,6 @@
 /** Asks whether a foreign mount answers. However many callers wait for it, one small process does. */
 import { SkeinError } from '../../../base/errors.ts';
-import { printable } from '../../../base/printable.ts';
+import { printable } from '../../../base/text/printable.ts';
 import { runForMount } from './children.ts';
 import type { Place } from './storage.ts';
 

@@ -11,7 +11,7 @@ import {
   parseAddress,
   parseSubnet,
   type Subnet,
-} from '../../../base/subnet.ts';
+} from '../../../base/network/subnet.ts';
 import type { Network, NetworkAttachment } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../tasks.ts';

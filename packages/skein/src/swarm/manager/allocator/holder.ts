@@ -1,4 +1,4 @@
-import { parseAddress } from '../../../base/subnet.ts';
+import { parseAddress } from '../../../base/network/subnet.ts';
 import type { Network } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAddressOf } from './networks.ts';

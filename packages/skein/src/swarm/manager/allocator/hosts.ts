@@ -1,6 +1,6 @@
 /** Derives the subnets that overlay networks must avoid, and their MTU, from the hosts' own networks. */
 
-import { parseSubnet, type Subnet } from '../../../base/subnet.ts';
+import { parseSubnet, type Subnet } from '../../../base/network/subnet.ts';
 import type { HostNetwork } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 

@@ -5,7 +5,7 @@
  * (quarantine.ts).
  */
 
-export { contains, overlaps, parseAddress, parseSubnet } from '../../../base/subnet.ts';
+export { contains, overlaps, parseAddress, parseSubnet } from '../../../base/network/subnet.ts';
 export { AddressBook } from './addresses.ts';
 export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { formatSubnet } from '../../../base/subnet.ts';
+import { formatSubnet } from '../../../base/network/subnet.ts';
 import { NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { IPAMConfig_AddressFamily, IPAMConfigSchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';

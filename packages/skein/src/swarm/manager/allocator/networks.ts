@@ -10,7 +10,7 @@ import {
   parseAddress,
   parseSubnet,
   type Subnet,
-} from '../../../base/subnet.ts';
+} from '../../../base/network/subnet.ts';
 import type { Cluster, Network, NetworkAttachment } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   DriverSchema,

@@ -10,7 +10,7 @@ import {
   parseSubnet,
   type Subnet,
   subnetAt,
-} from '../../../base/subnet.ts';
+} from '../../../base/network/subnet.ts';
 import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
 
 /** Default address pool (swarmkit api/defaults, libnetwork ipamutils). */

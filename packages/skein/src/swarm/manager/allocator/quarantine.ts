@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/index.ts';
-import { formatSubnet, parseSubnet } from '../../../base/subnet.ts';
+import { formatSubnet, parseSubnet } from '../../../base/network/subnet.ts';
 import type { Network, NetworkAttachment, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Note, ReadTransaction, Store, StoreEvent, TableName, Tables } from '../../store/index.ts';
 import { createdMs, isAlive } from '../tasks.ts';

@@ -3,7 +3,7 @@
  * the IDs of swarm and network.
  */
 import { uniqueLocalSubnets } from '../../../base/index.ts';
-import { overlaps, parseSubnet, type Subnet } from '../../../base/subnet.ts';
+import { overlaps, parseSubnet, type Subnet } from '../../../base/network/subnet.ts';
 
 /**
  * @returns a free /64 for the network: the one derived from its ID, or the next free one. undefined if all are taken.

@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid, SkeinError, Wakeup } from '../../../base/index.ts';
 import type {
   CA,
   IssueNodeCertificateRequest,
@@ -15,7 +15,7 @@ import {
   IssuanceStatusSchema,
   NodeRole,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { managerRole, sameToken, Wakeup } from '../../identity/index.ts';
+import { managerRole, sameToken } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
 import { runningChange } from '../data-path/index.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';

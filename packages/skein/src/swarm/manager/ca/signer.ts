@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { type Clock, errorText, type Logger } from '../../../base/index.ts';
+import { type Clock, errorText, type Logger, Wakeup } from '../../../base/index.ts';
 import { type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Membership } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -8,7 +8,7 @@ import {
   IssuanceStatusSchema,
   NodeRole,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { managerRole, replacementSeconds, signNodeCertificate, Wakeup, workerRole } from '../../identity/index.ts';
+import { managerRole, replacementSeconds, signNodeCertificate, workerRole } from '../../identity/index.ts';
 import type { Store, WriteTransaction } from '../../store/types.ts';
 import { issuerOf } from './authority.ts';
 import { issuedDates } from './issued.ts';

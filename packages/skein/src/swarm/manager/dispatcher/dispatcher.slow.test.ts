@@ -23,7 +23,7 @@ import {
   TaskState,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../../base/testing.ts';
-import { setBack, TestClock } from '../../../base/testing-clock.ts';
+import { setBack, TestClock } from '../../../base/time/testing-clock.ts';
 import { connectManager, managerRole, NodeIdentity } from '../../identity/index.ts';
 import { NotLeader, openStore } from '../../store/index.ts';
 import { startTestCluster } from '../server/testing/port.ts';

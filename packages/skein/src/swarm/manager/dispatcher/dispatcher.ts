@@ -1,7 +1,7 @@
 import { create, equals } from '@bufbuild/protobuf';
 import { type Duration, durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
 import type { ContextValues, HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { type Clock, delay, type Logger, RpcError } from '../../../base/index.ts';
+import { type Clock, delay, type Logger, RpcError, Wakeup } from '../../../base/index.ts';
 import {
   type AssignmentChange,
   type AssignmentsMessage,
@@ -17,7 +17,6 @@ import {
 } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type WeightedPeer, WeightedPeerSchema } from '../../../base/swarmkit/gen/types_pb.js';
-import { Wakeup } from '../../identity/index.ts';
 import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { type DataPathChanger, dataPathSettings } from '../data-path/index.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../base/index.ts';
-import { TestClock } from '../../../base/testing-clock.ts';
+import { TestClock } from '../../../base/time/testing-clock.ts';
 import type { HostWitness } from '../types.ts';
 import { HostWatch } from './host-watch.ts';
 import type { RegisteredNode } from './sessions.ts';

@@ -4,7 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../base/index.ts';
 import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { TestClock } from '../../../base/testing-clock.ts';
+import { TestClock } from '../../../base/time/testing-clock.ts';
 import { openStore } from '../../store/index.ts';
 import { NodeStatuses } from './node-status.ts';
 

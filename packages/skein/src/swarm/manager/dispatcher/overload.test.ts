@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TestClock } from '../../../base/testing-clock.ts';
+import { TestClock } from '../../../base/time/testing-clock.ts';
 import { Overload } from './overload.ts';
 
 /** @returns a function that lets seconds pass with a busy share, and says after each whether the leader is overloaded. */

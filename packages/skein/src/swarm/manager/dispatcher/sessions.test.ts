@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TestClock } from '../../../base/testing-clock.ts';
+import { TestClock } from '../../../base/time/testing-clock.ts';
 import { SessionTable } from './sessions.ts';
 
 test('after being suspended, a manager gives its nodes a new grace period', async (t) => {

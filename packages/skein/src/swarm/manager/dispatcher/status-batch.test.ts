@@ -4,7 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../base/index.ts';
 import { TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
-import { setBack, TestClock } from '../../../base/testing-clock.ts';
+import { setBack, TestClock } from '../../../base/time/testing-clock.ts';
 import { openStore, type ReplicaStore } from '../../store/index.ts';
 import { StatusBatch } from './status-batch.ts';
 

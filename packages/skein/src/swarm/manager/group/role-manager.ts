@@ -1,8 +1,7 @@
 import { clone } from '@bufbuild/protobuf';
-import { errorText, type Logger, retryMs, unlessAborted } from '../../../base/index.ts';
+import { errorText, type Logger, retryMs, unlessAborted, Wakeup } from '../../../base/index.ts';
 import { type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
-import { Wakeup } from '../../identity/index.ts';
 import type { Replication } from '../../replication/index.ts';
 
 /** Time limit for removing a manager. */

@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { RpcError, rpcInvalid } from '../../../base/index.ts';
+import { RpcError, rpcInvalid, Wakeup } from '../../../base/index.ts';
 import {
   type LogBroker as LogBrokerService,
   type LogMessage,
@@ -12,7 +12,6 @@ import {
   type SubscriptionMessage,
 } from '../../../base/swarmkit/gen/logbroker_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { Wakeup } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { isPrintable } from '../reported.ts';

@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError } from '../../../base/index.ts';
+import { newObjectId, RpcError, Wakeup } from '../../../base/index.ts';
 import {
   type LogMessage,
   type LogSelector,
@@ -9,7 +9,6 @@ import {
 } from '../../../base/swarmkit/gen/logbroker_pb.js';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { Wakeup } from '../../identity/index.ts';
 import type { ReadTransaction } from '../../store/types.ts';
 
 /** With this much in the queue, nodes wait until the reader catches up. */

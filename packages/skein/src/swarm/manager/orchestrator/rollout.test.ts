@@ -15,7 +15,7 @@ import {
   type UpdateConfig,
   UpdateConfigSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { setBack } from '../../../base/testing-clock.ts';
+import { setBack } from '../../../base/time/testing-clock.ts';
 import { isWanted } from '../tasks.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 

@@ -1,4 +1,3 @@
-import { hasPlugin } from '../../../base/features.ts';
 import {
   allowDevices,
   allowPrivileges,
@@ -9,6 +8,7 @@ import {
   privilegedLabel,
   refusedDevice,
 } from '../../../base/index.ts';
+import { hasPlugin } from '../../../base/swarmkit/features.ts';
 import type { Network, Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, type Platform, type PluginDescription } from '../../../base/swarmkit/gen/types_pb.js';

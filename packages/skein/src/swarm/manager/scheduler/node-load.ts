@@ -1,5 +1,5 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
-import { overlapsText } from '../../../base/subnet.ts';
+import { overlapsText } from '../../../base/network/subnet.ts';
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type GenericResource,

@@ -1,7 +1,8 @@
 /** Chooses the node for a task that may have data somewhere. */
+
+import { isRetired } from '../../../base/containers/volume-identity.ts';
 import type { ExpectedVolume, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { isRetired } from '../../../base/volume-identity.ts';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { scopePlugin, type VolumeScope } from '../../../base/features.ts';
+import { scopePlugin, type VolumeScope } from '../../../base/swarmkit/features.ts';
 import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   NodeStatus_State,

@@ -3,7 +3,7 @@
  * the disk from its last node. So a task gets its node only when the volume is free.
  */
 import { create } from '@bufbuild/protobuf';
-import { hasPlugin } from '../../../base/features.ts';
+import { hasPlugin } from '../../../base/swarmkit/features.ts';
 import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../spec/index.ts';

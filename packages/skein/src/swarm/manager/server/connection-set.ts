@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { formatSubnet, parseAddress, subnetAt } from '../../../base/subnet.ts';
+import { formatSubnet, parseAddress, subnetAt } from '../../../base/network/subnet.ts';
 import type { ConnectionLimits } from './limits.ts';
 
 /** Closes one connection. */

@@ -1,7 +1,7 @@
 import type { Http2Session } from 'node:http2';
 import { type ContextValues, createContextKey } from '@connectrpc/connect';
 import { RpcError } from '../../../base/index.ts';
-import { unmapped } from '../../../base/subnet.ts';
+import { unmapped } from '../../../base/network/subnet.ts';
 import type { CertificateSubject } from '../../identity/index.ts';
 
 /** Time for a peer to answer a ping. The gossip uses the same. */

@@ -9,7 +9,7 @@ import {
   ServiceSpecSchema,
 } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, RootCASchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { TestClock } from '../../../base/testing-clock.ts';
+import { TestClock } from '../../../base/time/testing-clock.ts';
 import type { NodeVolumes } from '../../rpc/index.ts';
 import { openStore, type Store } from '../../store/index.ts';
 import { type LocalRoute, Quarantine } from '../allocator/index.ts';

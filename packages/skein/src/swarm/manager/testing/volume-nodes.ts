@@ -1,9 +1,9 @@
 /** For tests: nodes that obey orders about volumes as tasks/volumes/server.ts does. A volume is a list of writes. */
 import assert from 'node:assert/strict';
+import { isSameIdentity, type VolumeIdentity, type VolumeRemoval } from '../../../base/containers/volume-identity.ts';
 import { type Clock, delay, newObjectId, SkeinError, unlessAborted } from '../../../base/index.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { partOf } from '../../../base/testing.ts';
-import { isSameIdentity, type VolumeIdentity, type VolumeRemoval } from '../../../base/volume-identity.ts';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { admit, arrivedAs, checkSource, type Step, wasMovedAway } from '../../spec/index.ts';
 

@@ -1,10 +1,10 @@
 /** Checks the volumes of a deployment before it changes anything. */
 import { create } from '@bufbuild/protobuf';
 import type { VolumeCheck } from '../../../base/engine-api/index.ts';
+import { isSystemPath } from '../../../base/host/system-path.ts';
 import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec, TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { Mount_Type, PlacementSchema, PortConfig_PublishMode } from '../../../base/swarmkit/gen/types_pb.js';
-import { isSystemPath } from '../../../base/system-path.ts';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, satisfiesPlacement } from '../tasks.ts';

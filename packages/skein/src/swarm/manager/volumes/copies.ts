@@ -1,5 +1,5 @@
 /** Finds the copies of a volume in the nodes' answers. */
-import { lastGeneration, type Successor, type VolumeIdentity } from '../../../base/volume-identity.ts';
+import { lastGeneration, type Successor, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
 import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import { type Claims, isCurrent } from './claims.ts';
 

@@ -1,7 +1,13 @@
 /** Brings the claims on a node and the identities on its disk into line. Neither overrules the other: a disagreement stays. */
+
+import {
+  isRetired,
+  lastGeneration,
+  type Successor,
+  type VolumeIdentity,
+} from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import { isRetired, lastGeneration, type Successor, type VolumeIdentity } from '../../../base/volume-identity.ts';
 import type { Inventory, NodeVolume, VolumeOrder } from '../../rpc/index.ts';
 import { checkCopy } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';

@@ -1,12 +1,12 @@
 /** The data that ties a slot to a node. */
 
 import { create } from '@bufbuild/protobuf';
-import { hasPlugin, scopePlugin, type VolumeScope } from '../../../base/features.ts';
+import { isSystemPath } from '../../../base/host/system-path.ts';
 import { ignoring } from '../../../base/index.ts';
+import { hasPlugin, scopePlugin, type VolumeScope } from '../../../base/swarmkit/features.ts';
 import { type Service, type Task, TaskSchema, type VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
-import { isSystemPath } from '../../../base/system-path.ts';
 import { type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { expandTemplate } from '../../template/index.ts';

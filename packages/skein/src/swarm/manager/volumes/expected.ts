@@ -1,8 +1,8 @@
 /** Tells a node which copies a task may use, and explains it if the node's disk disagrees. */
 import { create } from '@bufbuild/protobuf';
+import { isRetired, lastGeneration } from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { isRetired, lastGeneration } from '../../../base/volume-identity.ts';
 import { checkCopy, type Expected, type Refusal } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { newVolume } from '../tasks.ts';

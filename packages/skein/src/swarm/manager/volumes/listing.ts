@@ -1,7 +1,8 @@
 /** The rows of `volume ls --cluster`. */
+
+import { isRetired, lastGeneration } from '../../../base/containers/volume-identity.ts';
 import type { ClusterVolume } from '../../../base/engine-api/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import { isRetired, lastGeneration } from '../../../base/volume-identity.ts';
 import type { NodeVolume } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { claimsIn, hasSuccessor, isCurrent, isStale, Kind, moveOf, Need, nodeName, State, slotName } from './claims.ts';

@@ -1,8 +1,8 @@
 /** Finds what stands in the way of a move before anything is copied, and plans the moves of a drain. */
 import type { DrainPlan, SlotName } from '../../../base/engine-api/index.ts';
 import { hasFeature } from '../../../base/index.ts';
-import { humanSize } from '../../../base/size.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { humanSize } from '../../../base/text/size.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import type { NodeLoad } from '../scheduler/node-load.ts';
 import { Simulation } from '../scheduler/simulation.ts';

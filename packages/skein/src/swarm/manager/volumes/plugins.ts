@@ -1,5 +1,5 @@
 /** The volumes of plugins that a task mounts. They may be the same on all nodes, so two tasks may write to one. */
-import type { VolumeScope } from '../../../base/features.ts';
+import type { VolumeScope } from '../../../base/swarmkit/features.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';

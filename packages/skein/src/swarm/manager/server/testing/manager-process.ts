@@ -1,5 +1,5 @@
 /** Test process: a manager that collects garbage as the daemon of a manager does. It ends with its parent. */
-import { collectAtSteadyGrowth } from '../../../../base/garbage.ts';
+import { collectAtSteadyGrowth } from '../../../../base/host/garbage.ts';
 import { startTestCluster, type TestCluster } from './port.ts';
 
 /** The message of the process to its parent, once it listens. */

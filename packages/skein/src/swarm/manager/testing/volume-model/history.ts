@@ -1,5 +1,6 @@
 /** For tests: plays what users and their machines do to a database, at random. */
 import { create } from '@bufbuild/protobuf';
+import { isRetired, lastGeneration } from '../../../../base/containers/volume-identity.ts';
 import type { Service, VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
 import {
   NodeSpec_Availability,
@@ -13,7 +14,6 @@ import {
   UpdateConfig_UpdateOrder,
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
-import { isRetired, lastGeneration } from '../../../../base/volume-identity.ts';
 import { isAlive, isWanted, stateOf } from '../../tasks.ts';
 import { claimsIn, isUnderWay, movesIn, Phase } from '../../volumes/claims.ts';
 import { isPrunable } from '../../volumes/needs.ts';

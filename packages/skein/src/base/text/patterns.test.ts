@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SkeinError } from './errors.ts';
+import { SkeinError } from '../errors.ts';
 import { compileGlob, compilePattern } from './patterns.ts';
 
 /** Far more than any pattern takes, and far less than backtracking does. */

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { signalNumber } from './lifecycle/signals.ts';
-import { formatTime, nowNanoseconds, parseTime } from './time.ts';
+import { formatTime, nowNanoseconds, parseTime } from './timestamps.ts';
 
 test('times have nanoseconds without trailing zeros, as Go prints them', () => {
   assert.equal(formatTime(1_795_477_847_866_535_383n), '2026-11-23T23:50:47.866535383Z');
@@ -30,11 +29,4 @@ test('the clock counts nanoseconds, and follows the wall clock when that is set'
   wallMs += 1;
   assert.equal(nowNanoseconds(), 1_000_001_500_001n, "the wall clock's rounding does not take it back");
   for (wallMs of [2_000_000, 500_000]) assert.equal(nowNanoseconds(), BigInt(wallMs) * 1_000_000n);
-});
-
-test('signals have names with and without SIG, and numbers', () => {
-  for (const text of ['SIGTERM', 'term', 'TERM', '15']) assert.equal(signalNumber(text), 15);
-  assert.equal(signalNumber('RTMIN+3'), 37);
-  for (const text of ['', 'SIGNONE', '0', 'RTMIN+99']) assert.throws(() => signalNumber(text), /invalid signal/);
-  assert.throws(() => signalNumber('65'), /does not support signal 65/);
 });

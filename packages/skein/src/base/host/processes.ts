@@ -1,7 +1,7 @@
 /** Reads about this host's processes in /proc (proc(5)). Any process may end at any moment, and then has no content. */
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { ignoring } from './errors.ts';
+import { ignoring } from '../errors.ts';
 
 /** The kernel also answers with the last four for a process that is ending, or that the caller may not inspect. */
 const unreadable = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM', 'ENOTDIR', 'EINVAL'];

@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { ignoring } from './errors.ts';
+import { ignoring } from '../errors.ts';
 
 const isExecutable = (file: string): boolean =>
   existsSync(file) && ignoring(['EACCES', 'ENOENT'], () => accessSync(file, constants.X_OK) === undefined) === true;

@@ -1,6 +1,6 @@
 /** Text files as editors and shells save them: PowerShell writes UTF-16, and older Windows programs write Windows-1252. */
 import { isUtf8 } from 'node:buffer';
-import { invalid } from './errors.ts';
+import { invalid } from '../errors.ts';
 
 /**
  * @param warn hears of lines whose encoding had to be guessed.

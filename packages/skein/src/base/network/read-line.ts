@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import { SkeinError } from './errors.ts';
+import { SkeinError } from '../errors.ts';
 
 /**
  * Reads one line with its end, and leaves everything after it in the stream.

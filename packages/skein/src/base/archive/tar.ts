@@ -4,7 +4,7 @@ import { readlink } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Pack, pack } from 'tar-stream';
-import { CommandError } from './command-error.ts';
+import { CommandError } from '../command-error.ts';
 
 /** Permission bits of a mode, including set-user-ID, set-group-ID and sticky. */
 export const permissions = 0o7777;

@@ -1,5 +1,5 @@
 /** The two ways to name a device: a path of the host, or a name of the Container Device Interface (CDI). */
-import { invalid } from './errors.ts';
+import { invalid } from '../errors.ts';
 
 /** docs/reference/limits.md lists this. */
 const maxGpus = 1_024;

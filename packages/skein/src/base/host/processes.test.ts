@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { eventually } from '../testing.ts';
 import { skeinArguments } from './own-processes.ts';
 import { allProcesses, commandLineOf, hasEnded, openFilesOf, programOf, signalProcess, statOf } from './processes.ts';
-import { eventually } from './testing.ts';
 
 test('a process is read whatever its name is, and has no content after its end', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'skein-processes-'));

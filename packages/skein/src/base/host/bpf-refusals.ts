@@ -1,6 +1,6 @@
 /** The BPF programs that this host's kernel has refused. All parts of the daemon share one kernel, and so one list. */
-import { errorText } from './errors.ts';
-import type { Logger } from './logger.ts';
+import { errorText } from '../errors.ts';
+import type { Logger } from '../logger.ts';
 
 /** The effect of a refusal, for each set of programs. */
 const consequences = {

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { makePrivateDirectory } from './index.ts';
+import { makePrivateDirectory } from '../index.ts';
 
 test('an existing directory loses excess permissions, and keeps a stricter mode', () => {
   const parent = mkdtempSync(join(tmpdir(), 'skein-private-'));

@@ -1,5 +1,5 @@
 /** Keeps text from users and other hosts from acting as line breaks in files, or as commands to a terminal. */
-import { invalid } from './errors.ts';
+import { invalid } from '../errors.ts';
 
 /** C0, DEL and C1, Unicode's line separators, and the characters that reverse the direction of the following text. */
 const controlCharacters = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;

@@ -3,8 +3,8 @@ import type { Http2Session } from 'node:http2';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
-import { hasCode } from './errors.ts';
-import { notePassed } from './garbage.ts';
+import { hasCode } from '../errors.ts';
+import { notePassed } from '../host/garbage.ts';
 
 export const tunnelPaths = { notices: '/notices', socket: '/socket', openSocket: '/socket/open' } as const;
 

@@ -3,9 +3,9 @@
  * announces what it allows as engine plugins, so the scheduler and the node decide with the same function.
  */
 import { posix } from 'node:path';
+import { errorText, invalid, SkeinError } from '../errors.ts';
+import type { Plugin } from '../swarmkit/features.ts';
 import { type Device, isCdiName, parseDevice } from './devices.ts';
-import { errorText, invalid, SkeinError } from './errors.ts';
-import type { Plugin } from './features.ts';
 
 export const devicesLabel = 'skein.devices';
 export const privilegedLabel = 'skein.privileged';

@@ -1,6 +1,6 @@
 /** The patterns of `.dockerignore`, by Docker's rules. */
 import { posix } from 'node:path';
-import { invalid } from './errors.ts';
+import { invalid } from '../errors.ts';
 
 /** Wildcards of any length, or a test for one character. */
 type Token = '*' | '**' | '**/' | RegExp | { readonly literal: string };

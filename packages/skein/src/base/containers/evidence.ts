@@ -3,7 +3,7 @@
  * client shows it: `task: non-zero exit (137): out of memory (limit 16MiB); last output: one line | the next`.
  */
 import { constants } from 'node:os';
-import { bytesSize, sizeOf } from './size.ts';
+import { bytesSize, sizeOf } from '../text/size.ts';
 
 /** Its texts are short, printable, and free of the container's secrets. */
 export interface Evidence {

@@ -2,7 +2,7 @@
  * Matches patterns that clients send, such as filters for names. RE2 needs linear time and has the syntax of Go's regexp,
  * which dockerd uses. `RegExp` backtracks: `^(a+)+b$` blocks the daemon for seconds.
  */
-import { invalid } from './errors.ts';
+import { invalid } from '../errors.ts';
 
 /** @returns whether the pattern matches. */
 export type TextMatcher = (text: string) => boolean;

@@ -1,4 +1,4 @@
-import { invalid } from './errors.ts';
+import { invalid } from '../errors.ts';
 
 /** The kernel reserves 2^32 - 1 for "unchanged" (chown(2)). */
 const maxUserId = 2 ** 32 - 2;

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { errorText } from './errors.ts';
+import { errorText } from '../errors.ts';
 import { explainFullDisks } from './full-disk.ts';
 
 test('errors of a full disk name the file system, once', (t) => {

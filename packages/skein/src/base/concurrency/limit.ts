@@ -1,4 +1,4 @@
-import { SkeinError } from './errors.ts';
+import { SkeinError } from '../errors.ts';
 
 /** Counts things of which only so many may exist at once. */
 export class Limit {

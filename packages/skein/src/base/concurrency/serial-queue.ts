@@ -1,4 +1,4 @@
-import { SkeinError } from './errors.ts';
+import { SkeinError } from '../errors.ts';
 
 /** A longer queue means that something is stuck. */
 const maximumLength = 4096;

@@ -1,6 +1,6 @@
 import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { VirtualClock } from '../../../gossip/src/simulation/virtual-clock.ts';
+import { VirtualClock } from '../../../../gossip/src/simulation/virtual-clock.ts';
 import type { Clock, Timer } from './clock.ts';
 
 /** More timers than this in one `advance` count as an endless loop. */
