@@ -17,7 +17,7 @@ const rowsIn = {
     ['base'],
   ],
   'tasks/': [['reach'], ['exec', 'image-sharing', 'volumes'], ['executor']],
-  'runtime/': [['buildkit'], ['build', 'standalone'], ['container']],
+  'runtime/': [['buildkit'], ['build', 'standalone'], ['container'], ['images', 'logs'], ['containerd', 'registry']],
   'swarm/': [
     ['node'],
     ['manager', 'agent'],

@@ -20,7 +20,7 @@ const modules: ReadonlyArray<readonly [string, string]> = [
   ['packages/skein/proto/swarmkit', 'packages/skein/src/base/swarmkit/gen'],
   ['packages/skein/proto/etcd', 'packages/skein/src/swarm/replication/gen'],
   ['packages/skein/proto/raft', 'packages/skein/src/from-docker/swarm/gen'],
-  ['packages/skein/proto/containerd', 'packages/skein/src/runtime/container/gen'],
+  ['packages/skein/proto/containerd', 'packages/skein/src/runtime/containerd/gen'],
   ['packages/skein/proto/buildkit', 'packages/skein/src/runtime/buildkit/gen'],
   ['packages/skein/proto/overlay', 'packages/skein/src/net/overlay/gen'],
   ['packages/skein/proto/discovery', 'packages/skein/src/net/discovery/gen'],

@@ -1,6 +1,7 @@
 /** This host's images as the content store of a session. BuildKit reads base images from it, and writes only the blobs that it lacks. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { SkeinError } from '../../base/index.ts';
+import type { BuildStore } from '../container/types.ts';
 import {
   InfoResponseSchema,
   ReadContentRequestSchema,
@@ -8,8 +9,7 @@ import {
   StatusResponseSchema,
   WriteContentRequestSchema,
   WriteContentResponseSchema,
-} from '../container/gen/content_pb.js';
-import type { BuildStore } from '../container/types.ts';
+} from '../containerd/gen/content_pb.js';
 import { answer, type Incoming, messagesOf, only, textOf } from './grpc.ts';
 
 /** The store from which base images come. */

@@ -1,20 +1,20 @@
 /** `docker commit`: makes an image from a container's changes. */
 import { SkeinError } from '../../base/index.ts';
 import { nowText } from '../../base/time/timestamps.ts';
-import type { Context } from './context.ts';
-import { layersOf, mountedRootOf } from './files/container-root.ts';
-import { type Lease, openLease, readDocument } from './images/content.ts';
-import { applyChanges } from './images/instructions.ts';
-import { findLayer, type LayerArchive } from './images/layers.ts';
+import { type Lease, openLease, readDocument } from '../images/content.ts';
+import { applyChanges } from '../images/instructions.ts';
+import { findLayer, type LayerArchive } from '../images/layers.ts';
+import { type PackedLayer, packDifference } from '../images/pack.ts';
+import { parentLabel, putRecord, storeImage } from '../images/record.ts';
 import {
   type ImageConfig,
   type ImageProcessConfig,
   mediaTypes,
   parseImageConfig,
   parseManifest,
-} from './images/manifest.ts';
-import { type PackedLayer, packDifference } from './images/pack.ts';
-import { parentLabel, putRecord, storeImage } from './images/record.ts';
+} from '../registry/manifest.ts';
+import type { Context } from './context.ts';
+import { layersOf, mountedRootOf } from './files/container-root.ts';
 import type { Container } from './lifecycle/container.ts';
 import { mergeConfig } from './oci/process.ts';
 import type { CommitOptions } from './types.ts';

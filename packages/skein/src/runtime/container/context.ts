@@ -2,13 +2,13 @@
 
 import { join } from 'node:path';
 import type { EventBus, Logger, RepeatedMessages } from '../../base/index.ts';
-import type { Containerd } from './containerd/client.ts';
-import type { RootMounts } from './containerd/root-mounts.ts';
-import type { ShimGroups } from './containerd/shim-groups.ts';
+import type { Containerd } from '../containerd/client.ts';
+import type { RootMounts } from '../containerd/root-mounts.ts';
+import type { ShimGroups } from '../containerd/shim-groups.ts';
+import type { LogResources } from '../logs/log-file.ts';
 import type { ContainerDefaults } from './defaults.ts';
 import type { VolumeStore } from './mounts/volume-store.ts';
 import type { KernelLimits } from './oci/supported-limits.ts';
-import type { LogResources } from './process/log-file.ts';
 import type { OpenDatagrams } from './remote-logs/index.ts';
 import type { ContainerRecord, ContainerStore } from './state.ts';
 import type { OwnedPlugins } from './types.ts';

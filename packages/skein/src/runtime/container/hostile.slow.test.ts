@@ -8,10 +8,10 @@ import { after, before, describe, test } from 'node:test';
 import { type Header, pack } from 'tar-stream';
 import { EventBus, silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
+import { startRegistry } from '../registry/testing.ts';
 import { type ContainerRuntime, openContainerRuntime, stopManagedContainerd } from './index.ts';
 import { containerOf, type TestSettings } from './testing/containers.ts';
 import { busyboxArchive, streamOf, tarOf } from './testing/image.ts';
-import { startRegistry } from './testing/registry.ts';
 
 const secret = 'intruder:x:4321:4321::/:/bin/sh\n';
 /** Attempts per race. */

@@ -14,23 +14,26 @@
  * An image's record protects its manifest, the manifest the config, and the config the unpacked layers. While an image
  * is stored, a lease protects its parts; it expires if the daemon dies.
  */
-export { hostAppArmor } from './confinement/apparmor.ts';
-export { missingProtections } from './confinement/confinement.ts';
-export type { ManagedContainerd } from './containerd/supervisor.ts';
-export { stopManagedContainerd } from './containerd/supervisor.ts';
-export { type ContainerDefaults, defaultHostConfig } from './defaults.ts';
-export { execInspect } from './exec/exec-inspect.ts';
-export { padded } from './files/padding.ts';
-export { defaultCgroupParent, unifiedCgroup } from './host.ts';
-export { decompressed } from './images/archive.ts';
-export { chainIds, hostPlatform, parseImageConfig, parseManifest } from './images/manifest.ts';
-export { bestPlatform, runsOnHost } from './images/platform.ts';
+
+export type { ManagedContainerd } from '../containerd/supervisor.ts';
+export { stopManagedContainerd } from '../containerd/supervisor.ts';
+export { decompressed } from '../images/archive.ts';
+export { bestPlatform, runsOnHost } from '../images/platform.ts';
+export { decodeRegistryAuth, decodeRegistryConfig } from '../registry/credentials.ts';
+export { chainIds, hostPlatform, parseImageConfig, parseManifest } from '../registry/manifest.ts';
 export {
   familiarName,
   familiarReference,
   parseReference,
   withDefaultTag,
-} from './images/references.ts';
+} from '../registry/references.ts';
+export type { RegistrySettings } from '../registry/settings.ts';
+export { hostAppArmor } from './confinement/apparmor.ts';
+export { missingProtections } from './confinement/confinement.ts';
+export { type ContainerDefaults, defaultHostConfig } from './defaults.ts';
+export { execInspect } from './exec/exec-inspect.ts';
+export { padded } from './files/padding.ts';
+export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { watchDirectory } from './libc.ts';
 export { validateCreate } from './lifecycle/creation.ts';
 export { signalNumber } from './lifecycle/signals.ts';
@@ -49,8 +52,6 @@ export { type ContainerRuntimeOptions, openContainerRuntime } from './open.ts';
 export { kindRefusal } from './plugins/config.ts';
 export { nameOf as pluginNameOf } from './plugins/managed.ts';
 export { checkLogConfig, logDrivers } from './process/log-config.ts';
-export { decodeRegistryAuth, decodeRegistryConfig } from './registry/credentials.ts';
-export type { RegistrySettings } from './registry/settings.ts';
 export type * from './types.ts';
 export {
   brokenMount,

@@ -1,7 +1,7 @@
 /** `docker inspect` of a container, with every field that Docker always sends. */
 import { join } from 'node:path';
 import { parseLink } from '../../base/index.ts';
-import { driverName } from './images/documents.ts';
+import { driverName } from '../images/documents.ts';
 import type { Container } from './lifecycle/container.ts';
 import { commandOf } from './oci/process.ts';
 import { protectedPaths } from './oci/protected-paths.ts';

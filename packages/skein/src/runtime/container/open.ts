@@ -10,12 +10,14 @@ import {
   RepeatedMessages,
   SkeinError,
 } from '../../base/index.ts';
+import { connectContainerd, containerdNamespace, isAlreadyExists, noTimeout } from '../containerd/client.ts';
+import { RootMounts } from '../containerd/root-mounts.ts';
+import { ShimGroups } from '../containerd/shim-groups.ts';
+import { removeDeadSocket } from '../containerd/shim-socket.ts';
+import { ContainerdSupervisor, type ManagedContainerd } from '../containerd/supervisor.ts';
+import { LogResources } from '../logs/log-file.ts';
+import { defaultRegistrySettings, type RegistrySettings } from '../registry/settings.ts';
 import { hostAppArmor } from './confinement/apparmor.ts';
-import { connectContainerd, containerdNamespace, isAlreadyExists, noTimeout } from './containerd/client.ts';
-import { RootMounts } from './containerd/root-mounts.ts';
-import { ShimGroups } from './containerd/shim-groups.ts';
-import { removeDeadSocket } from './containerd/shim-socket.ts';
-import { ContainerdSupervisor, type ManagedContainerd } from './containerd/supervisor.ts';
 import type { Context } from './context.ts';
 import { type ContainerDefaults, plainDefaults } from './defaults.ts';
 import { cgroupVersion, defaultCgroupParent } from './host.ts';
@@ -24,8 +26,6 @@ import { VolumeStore } from './mounts/volume-store.ts';
 import { readKernelLimits } from './oci/supported-limits.ts';
 import { VolumeDrivers } from './plugins/drivers.ts';
 import { ManagedPlugins } from './plugins/managed.ts';
-import { LogResources } from './process/log-file.ts';
-import { defaultRegistrySettings, type RegistrySettings } from './registry/settings.ts';
 import type { OpenDatagrams } from './remote-logs/index.ts';
 import { Runtime } from './runtime.ts';
 import { ContainerStore } from './state.ts';

@@ -11,8 +11,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type EngineEvent, EventBus, newHexId, silentLogger, unlessAborted } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { parseTime } from '../../base/time/timestamps.ts';
-import { connectContainerd } from './containerd/client.ts';
-import { socketsOfShim } from './containerd/shim-socket.ts';
+import { connectContainerd } from '../containerd/client.ts';
+import { socketsOfShim } from '../containerd/shim-socket.ts';
 import {
   type ContainerCreate,
   type ContainerRuntime,

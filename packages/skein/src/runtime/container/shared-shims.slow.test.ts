@@ -10,9 +10,9 @@ import { after, afterEach, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EventBus, silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { slowMs } from './containerd/shim-groups.ts';
-import { socketsOfShim } from './containerd/shim-socket.ts';
-import { isListening } from './containerd/supervisor.ts';
+import { slowMs } from '../containerd/shim-groups.ts';
+import { socketsOfShim } from '../containerd/shim-socket.ts';
+import { isListening } from '../containerd/supervisor.ts';
 import {
   type ContainerCreate,
   type ContainerRuntime,

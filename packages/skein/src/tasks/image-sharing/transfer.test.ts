@@ -1,4 +1,4 @@
-/** Transfers between nodes with real certificates. `runtime/container/images/exchange.host.test.ts` covers what containerd does. */
+/** Transfers between nodes with real certificates. `runtime/container/image-exchange.host.test.ts` covers what containerd does. */
 import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';

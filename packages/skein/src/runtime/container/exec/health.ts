@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Logger, longestTimeoutMs } from '../../../base/index.ts';
 import { formatTime, nowNanoseconds } from '../../../base/time/timestamps.ts';
-import { isUnavailable } from '../containerd/client.ts';
+import { isUnavailable } from '../../containerd/client.ts';
 import type { ContainerState, Healthcheck } from '../types.ts';
 
 type Health = NonNullable<ContainerState['Health']>;

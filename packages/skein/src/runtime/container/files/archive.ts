@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, type Header } from 'tar-stream';
 import { invalid, SkeinError } from '../../../base/index.ts';
-import { decompressed } from '../images/archive.ts';
+import { decompressed } from '../../images/archive.ts';
 import { mknod } from '../libc.ts';
 import type { PathStat, UnpackOptions } from '../types.ts';
 import { padded } from './padding.ts';

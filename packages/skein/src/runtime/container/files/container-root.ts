@@ -3,10 +3,10 @@ import { closeSync, constants, mkdirSync, openSync, rmdirSync, statSync } from '
 import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { newHexId, SkeinError } from '../../../base/index.ts';
-import { containerdNamespace, snapshotter } from '../containerd/client.ts';
+import { containerdNamespace, snapshotter } from '../../containerd/client.ts';
+import type { Mount } from '../../containerd/gen/types_pb.js';
+import { openLease } from '../../images/content.ts';
 import type { Context } from '../context.ts';
-import type { Mount } from '../gen/types_pb.js';
-import { openLease } from '../images/content.ts';
 import { attachTree, cloneTree, detachMount, mount, mountFlags } from '../libc.ts';
 import { mountsBelow, rootPlace } from '../mounts/mounts.ts';
 import { RootDirectory } from './root-directory.ts';

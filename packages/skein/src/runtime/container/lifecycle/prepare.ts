@@ -2,8 +2,8 @@
 import { chmod, chown, constants, mkdir, open, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorText, ifCode, invalid, SkeinError } from '../../../base/index.ts';
-import { isAlreadyExists, snapshotter, unlessNotFound } from '../containerd/client.ts';
-import type { Shim } from '../containerd/shim-groups.ts';
+import { isAlreadyExists, snapshotter, unlessNotFound } from '../../containerd/client.ts';
+import type { Shim } from '../../containerd/shim-groups.ts';
 import { type Context, cgroupOf } from '../context.ts';
 import { readAccounts } from '../files/accounts.ts';
 import { openStoppedRoot } from '../files/container-root.ts';

@@ -3,9 +3,9 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Damage, DamagedState } from '../../../base/state/index.ts';
-import { unlessNotFound } from '../containerd/client.ts';
+import { unlessNotFound } from '../../containerd/client.ts';
+import { Status } from '../../containerd/gen/task_types_pb.js';
 import type { Context } from '../context.ts';
-import { Status } from '../gen/task_types_pb.js';
 import { discardContainer, removeRunDirectory } from './prepare.ts';
 import { signalNumber } from './signals.ts';
 

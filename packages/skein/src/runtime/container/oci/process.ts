@@ -1,6 +1,6 @@
 /** The command, environment and limits of a container: merges its settings with the image's by Docker's rules. */
 import { invalid } from '../../../base/index.ts';
-import type { ImageProcessConfig } from '../images/manifest.ts';
+import type { ImageProcessConfig } from '../../registry/manifest.ts';
 import type { ContainerConfig, Healthcheck, HostConfig } from '../types.ts';
 
 /** moby daemon/pkg/oci: defaultUnixPathEnv. */

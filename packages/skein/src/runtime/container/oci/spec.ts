@@ -1,6 +1,6 @@
 /** The OCI runtime specification of a container, with Docker's defaults (moby daemon/pkg/oci, daemon/oci_linux.go). */
 
-import { groupAnnotation } from '../containerd/shim-groups.ts';
+import { groupAnnotation } from '../../containerd/shim-groups.ts';
 import { initPath } from '../lifecycle/init.ts';
 import type { HostConfig } from '../types.ts';
 import { capabilitiesOf } from './capabilities.ts';

@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { invalid } from '../../../base/index.ts';
 import { goElement, goObject } from '../../../base/text/go-json.ts';
-import { parse } from '../images/manifest.ts';
+import { parse } from '../../registry/manifest.ts';
 
 export const configType = 'application/vnd.docker.plugin.v1+json';
 

@@ -5,7 +5,7 @@ import { extname, join } from 'node:path';
 import * as z from 'zod';
 import { namesIn } from '../../../base/state/index.ts';
 import { goObject } from '../../../base/text/go-json.ts';
-import { parse } from '../images/manifest.ts';
+import { parse } from '../../registry/manifest.ts';
 import type { Endpoint } from './driver.ts';
 
 export interface PluginDirectories {

@@ -2,14 +2,14 @@
 import { lstat, mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifCode, invalid, shortId } from '../../../base/index.ts';
-import { applyTimeoutMs, type Containerd, fromContainerd } from '../containerd/client.ts';
+import { applyTimeoutMs, type Containerd, fromContainerd } from '../../containerd/client.ts';
+import { layerMediaType } from '../../images/archive.ts';
+import { openLease, writeBlob } from '../../images/content.ts';
+import { fetchDocuments } from '../../images/pull.ts';
+import type { RepositoryClient } from '../../registry/client.ts';
+import { type Descriptor, maximumDocumentBytes, parseManifest } from '../../registry/manifest.ts';
+import { familiarReference, type Reference } from '../../registry/references.ts';
 import { padded } from '../files/padding.ts';
-import { layerMediaType } from '../images/archive.ts';
-import { openLease, writeBlob } from '../images/content.ts';
-import { type Descriptor, maximumDocumentBytes, parseManifest } from '../images/manifest.ts';
-import { fetchDocuments } from '../images/pull.ts';
-import { familiarReference, type Reference } from '../images/references.ts';
-import type { RepositoryClient } from '../registry/client.ts';
 import type { PullProgress } from '../types.ts';
 import { configType, type PluginConfig, parseConfig } from './config.ts';
 

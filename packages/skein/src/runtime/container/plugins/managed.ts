@@ -13,10 +13,10 @@ import {
   renameDurably,
   writeDurably,
 } from '../../../base/state/index.ts';
+import { RepositoryClient } from '../../registry/client.ts';
+import { familiarReference, fullReference, parseReference, withDefaultTag } from '../../registry/references.ts';
+import type { RegistrySettings } from '../../registry/settings.ts';
 import type { Context } from '../context.ts';
-import { familiarReference, fullReference, parseReference, withDefaultTag } from '../images/references.ts';
-import { RepositoryClient } from '../registry/client.ts';
-import type { RegistrySettings } from '../registry/settings.ts';
 import type { Granted, OwnedPlugins, PluginSource, PullProgress } from '../types.ts';
 import { runForMount } from '../user-paths/index.ts';
 import {

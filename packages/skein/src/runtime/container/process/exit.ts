@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ConnectError } from '@connectrpc/connect';
 import { retryMs } from '../../../base/index.ts';
 import { nowNanoseconds, timestampNanoseconds } from '../../../base/time/timestamps.ts';
-import { type Containerd, isNotFound, noTimeout, unlessNotFound } from '../containerd/client.ts';
+import { type Containerd, isNotFound, noTimeout, unlessNotFound } from '../../containerd/client.ts';
 import type { Context } from '../context.ts';
 
 export interface Exit {

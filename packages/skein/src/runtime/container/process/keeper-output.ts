@@ -2,11 +2,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText, type Logger, RepeatedMessages } from '../../../base/index.ts';
+import { LogFile, LogResources } from '../../logs/log-file.ts';
+import { gapsFileName } from '../../logs/log-gaps.ts';
 import { type ContainerRecord, ContainerStore } from '../state.ts';
 import { holdOutput, initPipes, openFifos, presentFifos } from './fifos.ts';
 import { logAttributes, logFileName, logSettings } from './log-config.ts';
-import { LogFile, LogResources } from './log-file.ts';
-import { gapsFileName } from './log-gaps.ts';
 import { ProcessOutput } from './output.ts';
 
 export interface KeeperOutputOptions {

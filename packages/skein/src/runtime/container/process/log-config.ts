@@ -1,5 +1,6 @@
 /** Log drivers and their options (moby daemon/logger). */
 import { compilePattern, invalid, sizeOf } from '../../../base/index.ts';
+import type { LogSettings } from '../../logs/types.ts';
 import { isOn, remoteDrivers } from '../remote-logs/index.ts';
 import type { ContainerRecord } from '../state.ts';
 import { checkTag, expandTag } from './log-tag.ts';
@@ -7,17 +8,6 @@ import { checkTag, expandTag } from './log-tag.ts';
 export interface LogConfig {
   readonly Type: string;
   readonly Config: Readonly<Record<string, string>>;
-}
-
-/** How a log is stored. */
-export interface LogSettings {
-  /** Size at which the file is rotated; infinite if it never is. */
-  readonly maximumBytes: number;
-  readonly maximumFiles: number;
-  /** Whether rotated files are compressed. */
-  readonly isCompressed: boolean;
-  /** In mode `non-blocking`, output waits in a buffer of this size. Otherwise, the process waits. */
-  readonly maximumBufferBytes?: number;
 }
 
 /** The `cache` options describe the copy that a remote driver keeps for `docker logs`. */

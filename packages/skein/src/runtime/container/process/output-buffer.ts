@@ -1,6 +1,6 @@
 /** Output of a process that must not wait for its log: the log option `mode=non-blocking`. */
 import type { Readable } from 'node:stream';
-import { countLineEnds } from './json-log.ts';
+import { countLineEnds } from '../../logs/json-log.ts';
 
 const newline = 0x0a;
 const lineEnd = Buffer.from('\n');

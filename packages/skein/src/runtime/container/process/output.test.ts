@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
+import { Turns } from '../../logs/turns.ts';
 import type { LogEntry } from '../types.ts';
 import { ProcessOutput } from './output.ts';
-import { Turns } from './turns.ts';
 
 /** A log on a disk that is temporarily full. */
 class FullDisk {

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import type { PassThrough, Readable } from 'node:stream';
 import type { Logger } from '../../../base/index.ts';
 import { nowText } from '../../../base/time/timestamps.ts';
+import { LineSplitter, maximumLineBytes } from '../../logs/json-log.ts';
+import type { LogFile } from '../../logs/log-file.ts';
+import type { Turns, Worker } from '../../logs/turns.ts';
 import type { ProcessStreams } from '../types.ts';
-import { LineSplitter, maximumLineBytes } from './json-log.ts';
-import type { LogFile } from './log-file.ts';
 import { withoutWaiting } from './output-buffer.ts';
-import type { Turns, Worker } from './turns.ts';
 
 type StreamName = 'stdout' | 'stderr';
 /**

@@ -7,15 +7,15 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../base/index.ts';
-import { unlessNotFound } from '../containerd/client.ts';
+import { unlessNotFound } from '../../containerd/client.ts';
+import { LogFile } from '../../logs/log-file.ts';
+import { gapsFileName } from '../../logs/log-gaps.ts';
 import type { Context } from '../context.ts';
 import { LogShipper, remoteDrivers } from '../remote-logs/index.ts';
 import type { ContainerRecord } from '../state.ts';
 import type { LogEntry, LogOptions, LogUsage, ProcessStreams } from '../types.ts';
 import { endOutput, type FifoPaths, initPipes, makeFifos, openFifos, presentFifos } from './fifos.ts';
 import { logAttributes, logFileName, logSettings, logTag } from './log-config.ts';
-import { LogFile } from './log-file.ts';
-import { gapsFileName } from './log-gaps.ts';
 import { type AttachedClient, ProcessOutput } from './output.ts';
 
 /**

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff, errorText, paces, type RepeatedMessages, retryMs } from '../../../base/index.ts';
 import { writeCache } from '../../../base/state/index.ts';
 import { nowNanoseconds, parseTime } from '../../../base/time/timestamps.ts';
-import { maximumLineBytes } from '../process/json-log.ts';
+import { maximumLineBytes } from '../../logs/json-log.ts';
 import type { LogEntry, LogOptions as ReadOptions } from '../types.ts';
 import { type LogTarget, type OpenDatagrams, openTarget } from './target.ts';
 import type { LogDriver, LogMessage, LogOptions, LogOrigin } from './types.ts';

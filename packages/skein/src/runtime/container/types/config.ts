@@ -198,3 +198,16 @@ export interface ContainerCreate {
   /** Chooses the volume for a path that would get an anonymous one. It outlives the container. */
   nameVolume?: ((target: string) => { name: string; labels: Record<string, string> }) | undefined;
 }
+
+export interface CommitOptions {
+  /** Settings that replace the container's. The image has the container's otherwise. */
+  readonly config?: ContainerConfig & { readonly OnBuild?: string[] };
+  /** Dockerfile instructions, such as `CMD ["sh"]`. */
+  readonly changes: readonly string[];
+  readonly author: string;
+  readonly message: string;
+  /** Freezes the container's processes while its files are read. */
+  readonly pause: boolean;
+  /** Name and tag of the image; '' for none. */
+  readonly reference: string;
+}

@@ -1,6 +1,8 @@
 /** Volume plugins. */
+
+import type { PullProgress } from '../../images/types.ts';
+import type { RegistryAuth } from '../../registry/types.ts';
 import type { Plugin, Privilege } from '../plugins/config.ts';
-import type { PullProgress, RegistryAuth } from './images.ts';
 
 export type { Plugin };
 

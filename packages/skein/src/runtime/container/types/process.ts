@@ -1,4 +1,4 @@
-/** Processes in containers: their streams, their logs, and `docker exec`. */
+/** Processes in containers: their streams, and `docker exec`. */
 import type { Readable, Writable } from 'node:stream';
 
 /** The streams of a started process. With a TTY there is no stderr. Ending stdin closes the process's input. */
@@ -11,29 +11,6 @@ export interface ProcessStreams {
 export interface TerminalSize {
   columns: number;
   rows: number;
-}
-
-export interface LogOptions {
-  stdout: boolean;
-  stderr: boolean;
-  follow: boolean;
-  /** Nanoseconds since the epoch; earlier entries are left out. */
-  since?: bigint;
-  /** Nanoseconds since the epoch; the first later entry ends the reading. */
-  until?: bigint;
-  /** Number of last lines; undefined means all. */
-  tail?: number;
-  signal?: AbortSignal;
-}
-
-export interface LogEntry {
-  stream: 'stdout' | 'stderr';
-  /** RFC 3339 with nanoseconds. */
-  timestamp: string;
-  /** With its line end. */
-  line: Uint8Array;
-  /** Labels, variables and the tag that the log's options select. */
-  attributes?: Readonly<Record<string, string>>;
 }
 
 export interface ExecCreate {
@@ -78,12 +55,4 @@ export interface Execs {
   hangUp(execId: string): Promise<void>;
   /** @throws SkeinError NotFound `No such exec instance: X`. */
   inspect(execId: string): ExecInspect;
-}
-
-export interface LogUsage {
-  /** Of the current file. */
-  readonly path: string;
-  /** With the rotated files. */
-  readonly bytes: number;
-  readonly isRotated: boolean;
 }

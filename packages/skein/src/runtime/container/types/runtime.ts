@@ -1,13 +1,14 @@
 /** The containers of this host. */
 
 import type { Evidence } from '../../../base/containers/evidence.ts';
-import type { ContainerCreate, HostConfig, RestartPolicy } from './config.ts';
+import type { Images } from '../../images/types.ts';
+import type { LogEntry, LogOptions, LogUsage } from '../../logs/types.ts';
+import type { CommitOptions, ContainerCreate, HostConfig, RestartPolicy } from './config.ts';
 import type { ContainerFiles, Volumes } from './files.ts';
-import type { CommitOptions, Images } from './images.ts';
 import type { CgroupCounters, ContainerInspect, ContainerState, ContainerStats } from './inspect.ts';
 import type { MountSpec } from './mounts.ts';
 import type { Plugins } from './plugins.ts';
-import type { Execs, LogEntry, LogOptions, LogUsage, ProcessStreams, TerminalSize } from './process.ts';
+import type { Execs, ProcessStreams, TerminalSize } from './process.ts';
 
 /** The containerd below the runtime. */
 export interface ContainerdState {
