@@ -26,6 +26,7 @@ const rowsIn = {
     ['keys', 'spec', 'template'],
   ],
   'net/': [
+    ['cluster'],
     ['sandbox'],
     ['balancer', 'egress'],
     ['overlay', 'discovery', 'flow-cache'],

@@ -2,11 +2,11 @@
 import { join } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, type Logger } from '../../packages/skein/src/base/index.ts';
+import { ClusterNetwork } from '../../packages/skein/src/net/cluster/cluster-network.ts';
 import { createDiscovery } from '../../packages/skein/src/net/discovery/discovery.ts';
 import { HostServers } from '../../packages/skein/src/net/discovery/name-server/host-servers.ts';
 import type { NodeNetworks } from '../../packages/skein/src/net/local/index.ts';
 import { createOverlayDriver } from '../../packages/skein/src/net/overlay/driver.ts';
-import { ClusterNetwork } from '../../packages/skein/src/net/sandbox/cluster-network.ts';
 import { ContainerNetwork } from '../../packages/skein/src/net/sandbox/container-network.ts';
 import { ContainerNamespaces } from '../../packages/skein/src/net/sandbox/namespaces.ts';
 import { managerPlugins } from '../../packages/skein/src/swarm/manager/index.ts';

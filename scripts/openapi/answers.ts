@@ -21,7 +21,7 @@ export type {
   PolicyStatus,
   PolicySuggestions,
 } from '../../packages/skein/src/base/policy/api.ts';
-export type { GossipReport } from '../../packages/skein/src/net/sandbox/index.ts';
+export type { GossipReport } from '../../packages/skein/src/net/cluster/index.ts';
 export type { FindingsUpdate } from '../../packages/skein/src/observe/doctor/types.ts';
 export type { UsageReport } from '../../packages/skein/src/observe/host/report.ts';
 export type { HostFacts } from '../../packages/skein/src/observe/index.ts';

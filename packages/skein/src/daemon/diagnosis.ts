@@ -2,7 +2,7 @@
 
 import type { Diagnosis } from '../api/index.ts';
 import { bpfRefusals, type Logger } from '../base/index.ts';
-import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../net/sandbox/index.ts';
+import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../net/cluster/index.ts';
 import {
   BackgroundDoctor,
   type ClusterFacts,

@@ -10,7 +10,7 @@ import { unixListener } from '@skein/netlink';
 import { pino } from 'pino';
 import { silentLogger } from '../../base/index.ts';
 import { DamagedState } from '../../base/state/index.ts';
-import type { GossipPlace } from '../../net/sandbox/index.ts';
+import type { GossipPlace } from '../../net/cluster/index.ts';
 import { backlog, keeperFiles, readRecord, removeSocket } from './files.ts';
 import { leavePlace, readPlace } from './place.ts';
 import { Refusals } from './refusals.ts';

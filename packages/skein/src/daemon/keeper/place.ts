@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import * as z from 'zod';
 import { errorText, type Logger } from '../../base/index.ts';
 import { json, readStored, writeCache } from '../../base/state/index.ts';
-import type { GossipPlace } from '../../net/sandbox/index.ts';
+import type { GossipPlace } from '../../net/cluster/index.ts';
 import { keeperFiles } from './files.ts';
 
 const key = z.object({

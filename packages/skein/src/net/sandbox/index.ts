@@ -2,17 +2,14 @@
  * sandbox: the network of each container on this host.
  *
  * It puts a container's network together from the overlay networks and bridges (`overlay/`, `local/`), DNS (`discovery/`), virtual
- * IPs and published ports (`balancer/`). It also runs this host's membership in the cluster's gossip and its entrance to
- * the routing mesh. It knows neither tasks nor containerd: `tasks/executor/` and `runtime/standalone/` say what a container needs.
+ * IPs and published ports (`balancer/`). It also has this host's entrance to the routing mesh.
+ * It knows neither tasks nor containerd: `tasks/executor/` and `runtime/standalone/` say what a container needs.
  */
 
 export { ingressSandboxId, plainAddress } from '../links/index.ts';
 export { defaultNetworkName } from '../local/index.ts';
 export type { HostNetwork } from '../overlay/index.ts';
-export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
-export type { DataPathSettings } from './data-path.ts';
-export type { GossipAnnouncement, GossipPlace } from './gossip.ts';
 export { presumedStack, projectLabel } from './member.ts';
 export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';
 export { bySearchOrder, type NetworkRank } from './network-order.ts';

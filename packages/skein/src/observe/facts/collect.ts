@@ -4,17 +4,13 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 import type { BalancerReport, LoadBalancer } from '../../net/balancer/types.ts';
+import { type ClusterNetwork, defaultDataPathPort } from '../../net/cluster/index.ts';
 import type { Discovery } from '../../net/discovery/types.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import type { TableRepair } from '../../net/nftables/index.ts';
 import { subnetsOf } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver } from '../../net/overlay/types.ts';
-import {
-  type ClusterNetwork,
-  type ContainerNetwork,
-  type ContainerReport,
-  defaultDataPathPort,
-} from '../../net/sandbox/index.ts';
+import type { ContainerNetwork, ContainerReport } from '../../net/sandbox/index.ts';
 import type { NodeIdentity } from '../../swarm/identity/index.ts';
 import type { QueriedNode } from '../../swarm/rpc/types.ts';
 import {

@@ -1,7 +1,7 @@
 /** Tries to reach other nodes on the gossip port, and managers on theirs. */
 import { connect, type Socket } from 'node:net';
 import { parseAddress } from '@skein/gossip';
-import type { ClusterNetwork } from '../../net/sandbox/index.ts';
+import type { ClusterNetwork } from '../../net/cluster/index.ts';
 import type { SwarmStatus } from '../../swarm/node/types.ts';
 import type { HostFacts, ReachFacts } from '../doctor/facts.ts';
 

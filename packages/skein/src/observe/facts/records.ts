@@ -1,10 +1,11 @@
 /** The records of a network in gossip, and a digest to compare them between hosts. */
 import { createHash } from 'node:crypto';
 import { peerAddressesOf, peerTable } from '../../net/balancer/index.ts';
+import type { ClusterNetwork } from '../../net/cluster/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import type { LocalNetwork } from '../../net/overlay/types.ts';
-import type { ClusterNetwork, ContainerReport } from '../../net/sandbox/index.ts';
+import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { NetworkFacts, NetworkRecord } from '../doctor/facts.ts';
 
 const hashLength = 16;

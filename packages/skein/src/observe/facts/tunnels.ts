@@ -8,11 +8,12 @@
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { hasCode, NetworkNamespace, RouteSocket } from '@skein/netlink';
+import type { ClusterNetwork } from '../../net/cluster/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { loadBalancerNamespaceName, plainAddress } from '../../net/links/index.ts';
 import { decodePeer, peerTable, usesEsp } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver, OverlayNetwork } from '../../net/overlay/types.ts';
-import { type ClusterNetwork, type ContainerReport, ingressSandboxId } from '../../net/sandbox/index.ts';
+import { type ContainerReport, ingressSandboxId } from '../../net/sandbox/index.ts';
 import type { NodeFacts, TunnelFacts } from '../doctor/facts.ts';
 import { countLost, learnedSize, probe } from './probes.ts';
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/index.ts';
-import type { ClusterNetwork, ContainerNetwork } from '../../net/sandbox/index.ts';
+import type { ClusterNetwork } from '../../net/cluster/index.ts';
+import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import { Attachments } from './attachments.ts';
 import { ContainerExecutor } from './executor.ts';

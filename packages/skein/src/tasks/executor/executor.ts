@@ -19,7 +19,8 @@ import {
   PlatformSchema,
   type WeightedPeer,
 } from '../../base/swarmkit/gen/types_pb.js';
-import type { ClusterNetwork, ContainerNetwork, DataPathSettings, HostNetwork } from '../../net/sandbox/index.ts';
+import type { ClusterNetwork, DataPathSettings } from '../../net/cluster/index.ts';
+import type { ContainerNetwork, HostNetwork } from '../../net/sandbox/index.ts';
 import { logDrivers } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import type { Dependencies, Executor, Fitness, TaskController } from '../../swarm/agent/types.ts';

@@ -9,6 +9,9 @@ import type { LoadBalancer } from '../balancer/types.ts';
 import { isKeeperName } from '../discovery/index.ts';
 import type { Discovery } from '../discovery/types.ts';
 import type { ClusterAttachment, OverlayDriver } from '../overlay/types.ts';
+import { IngressEntrance } from '../sandbox/ingress-entrance.ts';
+import type { ContainerNamespaces } from '../sandbox/namespaces.ts';
+import type { NodeAttachment } from '../sandbox/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
 import { DataPathPlan, type DataPathSettings, type Path, type TunnelKey } from './data-path.ts';
 import { DataPathProgress } from './data-path-progress.ts';
@@ -20,9 +23,6 @@ import {
   gossipKeys,
   gossipPort,
 } from './gossip.ts';
-import { IngressEntrance } from './ingress-entrance.ts';
-import type { ContainerNamespaces } from './namespaces.ts';
-import type { NodeAttachment } from './types.ts';
 
 /** UDP port of VXLAN unless the cluster sets another (RFC 7348). */
 export const defaultDataPathPort = 4789;

@@ -8,8 +8,8 @@ import { partOf } from '../../base/testing.ts';
 import type { LoadBalancer } from '../balancer/types.ts';
 import type { Discovery } from '../discovery/types.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
+import type { ContainerNamespaces } from '../sandbox/namespaces.ts';
 import { ClusterNetwork } from './cluster-network.ts';
-import type { ContainerNamespaces } from './namespaces.ts';
 
 const address = '127.46.0.1';
 const keys = ['networking:gossip', 'networking:ipsec'].flatMap((subsystem) =>

@@ -1,0 +1,5 @@
+/** cluster: this host's membership in the swarm's gossip, with its keys and the changes of the data path. */
+
+export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
+export type { DataPathSettings } from './data-path.ts';
+export type { GossipAnnouncement, GossipPlace } from './gossip.ts';
