@@ -7,8 +7,8 @@ import * as z from 'zod';
 import { skeinArguments } from '../../base/host/own-processes.ts';
 import { commandLineOf, hasEnded, parentOf, processLink, signalProcess } from '../../base/host/processes.ts';
 import { errorText, SkeinError, waitUntil } from '../../base/index.ts';
+import { runProgram } from './executables.ts';
 import { environmentOf, findProcesses } from './processes.ts';
-import { runProgram } from './programs.ts';
 import { hasFailed, serviceOf, startUnits, systemctl, unitProperty } from './systemd.ts';
 
 export type DaemonName = 'dockerd' | 'skeind';

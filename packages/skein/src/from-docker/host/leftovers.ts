@@ -6,7 +6,7 @@ import { defaultBridgeName, isOurAlias } from '../../net/links/index.ts';
 import { requestId } from '../../net/overlay/encryption/associations.ts';
 import { isMountedOnItself, mountsBelow, unmount } from '../../runtime/container/index.ts';
 import { removalOfDockerRules } from './docker-rules.ts';
-import { runIfInstalled, runProgram } from './programs.ts';
+import { runIfInstalled, runProgram } from './executables.ts';
 
 /** @param bridges those of dockerd's networks. */
 export async function removeDockerLeftovers(execRoot: string, bridges: readonly string[]): Promise<void> {

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { parentOf, processFile } from '../../base/host/processes.ts';
-import { runProgram } from './programs.ts';
+import { runProgram } from './executables.ts';
 
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system');
 

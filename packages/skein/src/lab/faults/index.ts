@@ -9,14 +9,14 @@ import { join } from 'node:path';
 import { SkeinError } from '../../base/errors.ts';
 import type { Lab } from '../lab.ts';
 import { callHost } from './api.ts';
+import { programFaults } from './applications.ts';
 import { findWay, type Way } from './places.ts';
-import { programFaults } from './programs.ts';
 import { ruleFaults } from './rules.ts';
 import { serviceFaults } from './services.ts';
 import { tableFaults } from './tables.ts';
 import type { Fault } from './types.ts';
 
-export { listenForever } from './programs.ts';
+export { listenForever } from './applications.ts';
 
 export const faults: readonly Fault[] = [...serviceFaults, ...tableFaults, ...ruleFaults, ...programFaults].toSorted(
   (left, right) => left.name.localeCompare(right.name),

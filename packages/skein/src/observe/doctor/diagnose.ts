@@ -1,6 +1,7 @@
 /** Runs the checks on a snapshot. Pure. */
 
 import { checkAddresses } from './checks/addresses.ts';
+import { checkPrograms, checkStandalone } from './checks/applications.ts';
 import { checkBalancing } from './checks/balancing.ts';
 import { checkBpf } from './checks/bpf.ts';
 import { checkCondition } from './checks/condition.ts';
@@ -19,7 +20,6 @@ import { checkPlugins } from './checks/plugins.ts';
 import { checkDenials, checkEnforcement, checkPolicyNames } from './checks/policy.ts';
 import { checkPorts } from './checks/ports.ts';
 import { checkLoss, checkPublished } from './checks/probes.ts';
-import { checkPrograms, checkStandalone } from './checks/programs.ts';
 import { checkRecords } from './checks/records.ts';
 import { checkRows } from './checks/rows.ts';
 import { checkServices } from './checks/services.ts';

@@ -21,11 +21,11 @@ import {
   type NodeFacts,
   type RepairFacts,
 } from '../doctor/facts.ts';
+import { hasStoppedProcess, stalledPortsIn } from './applications.ts';
 import { inspectContainer } from './containers.ts';
 import { addressesOf, limitsOf, linksOf, rivalsOf } from './host.ts';
 import { leftoversOf } from './leftovers.ts';
 import { portsOf } from './ports.ts';
-import { hasStoppedProcess, stalledPortsIn } from './programs.ts';
 import { silentPortsOf } from './published.ts';
 import { reach } from './reach.ts';
 import { announcedOf, digestOf, recordsOf } from './records.ts';

@@ -7,8 +7,8 @@ import { everyTick, ifCode, ignoring, printable } from '../../base/index.ts';
 import type { CgroupCounters, ContainerInspect, ContainerRuntime, HostConfig } from '../../runtime/container/index.ts';
 import { skippedChecks } from '../../swarm/spec/index.ts';
 import type { StrainFacts } from '../doctor/task-facts.ts';
+import { exhaustedProcess, zombiesBelow } from './applications.ts';
 import { MountProbe } from './mounts.ts';
-import { exhaustedProcess, zombiesBelow } from './programs.ts';
 import { goesOn } from './replicas.ts';
 
 /** Counters are compared with a reading of about this age. Containers with a CPU or pids limit are read at each tick. */

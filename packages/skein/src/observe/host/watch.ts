@@ -5,10 +5,10 @@ import type { ContainerRuntime } from '../../runtime/container/index.ts';
 import { CgroupLimits } from './cgroups.ts';
 import { withConsumer } from './consumers.ts';
 import { Disk } from './disk.ts';
+import { Programs } from './executables.ts';
 import { inotifyProblems, limitProblems, memoryOf, memoryProblems, noDescriptor, processorProblems } from './kernel.ts';
 import { countersOf, LinkWatch } from './link.ts';
 import { Processors } from './processors.ts';
-import { Programs } from './programs.ts';
 import type { HostCondition, HostProblem, HostUsage } from './types.ts';
 
 /**

@@ -5,10 +5,10 @@
 import { Allocator, type LocalRoute, type Quarantine } from './allocator/index.ts';
 import { BalanceLabels } from './balance-labels.ts';
 import { RootRotation } from './ca/index.ts';
+import { JobClock } from './cron/index.ts';
 import { KeyManager } from './keymanager.ts';
 import { Loop, type LoopContext } from './loop.ts';
 import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orchestrator/index.ts';
-import { JobClock } from './schedule/index.ts';
 import { Scheduler } from './scheduler/index.ts';
 import { ClaimRecorder } from './volumes/recorder.ts';
 import type { Survey } from './volumes/survey.ts';

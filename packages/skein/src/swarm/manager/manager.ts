@@ -24,8 +24,8 @@ import { Leader } from './leader.ts';
 import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
-import type { TunnelOffer } from './tunnel.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
+import type { TunnelOffer } from './wireguard.ts';
 
 /** How long a node that asks for the root CA waits for the other managers. */
 const rootTimeoutMs = 1_000;

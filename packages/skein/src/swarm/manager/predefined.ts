@@ -30,8 +30,8 @@ import {
 } from './allocator/index.ts';
 import { withoutAuthority } from './ca/index.ts';
 import { createBootstrapKeys } from './keymanager.ts';
-import type { TunnelOffer } from './tunnel.ts';
 import { updateUnlockKey } from './unlock-key.ts';
+import type { TunnelOffer } from './wireguard.ts';
 
 /** The name of every swarm's cluster object. */
 export const clusterName = 'default';

@@ -13,7 +13,7 @@ import {
   type Unfitness,
   UnfitnessSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
-import { keyBytes } from './tunnel.ts';
+import { keyBytes } from './wireguard.ts';
 
 /** The years 1 to 9999 in seconds since 1970 (protobuf's timestamp.proto). No other time has an RFC 3339 form. */
 const earliestSecond = -62_135_596_800n;

@@ -12,7 +12,7 @@ import {
   membershipPath,
   readMembership,
 } from './state.ts';
-import { readTunnelKey, tunnelKeyFile } from './tunnel-key.ts';
+import { readTunnelKey, tunnelKeyFile } from './wireguard-key.ts';
 
 export interface SwarmAuditOptions {
   readonly directory: string;

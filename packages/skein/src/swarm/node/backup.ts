@@ -6,7 +6,7 @@ import { Audit, DamagedState } from '../../base/state/index.ts';
 import { auditIdentity } from '../identity/index.ts';
 import { isLocked } from '../keys/index.ts';
 import { certificateDirectory, readMembership } from './state.ts';
-import { readTunnelKey, tunnelKeyFile } from './tunnel-key.ts';
+import { readTunnelKey, tunnelKeyFile } from './wireguard-key.ts';
 
 /** Files of a manager besides its store, by their path in the state directory. */
 const files = ['node.json', 'keys.json', tunnelKeyFile];

@@ -42,8 +42,8 @@ import {
   removeMembership,
   writeMembership,
 } from './state.ts';
-import { ensureTunnelKey, readTunnelKey } from './tunnel-key.ts';
 import type { AddressChange, InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
+import { ensureTunnelKey, readTunnelKey } from './wireguard-key.ts';
 
 const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */

@@ -15,7 +15,7 @@ import {
   writeDurablySync,
 } from '../../base/state/index.ts';
 import { killStrayEtcd } from '../replication/index.ts';
-import { ensureTunnelKey, retireTunnelKey, type TunnelKey, tunnelKeyFile } from './tunnel-key.ts';
+import { ensureTunnelKey, retireTunnelKey, type TunnelKey, tunnelKeyFile } from './wireguard-key.ts';
 
 const hostPort = z.object({ host: z.string(), port: z.number() });
 const schema = z.object({

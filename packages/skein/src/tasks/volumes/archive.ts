@@ -1,7 +1,7 @@
 /** A volume as a tar stream, with owners, modes, extended attributes, links and holes. */
 import { pipeline } from 'node:stream/promises';
 import { errorText, invalid } from '../../base/index.ts';
-import { flush, start, untilEnded } from './programs.ts';
+import { flush, start, untilEnded } from './executables.ts';
 
 const options = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-'];
 /** An archive ends with two blocks of zeros. tar also accepts one that was cut between two files. */

@@ -7,7 +7,7 @@ import * as z from 'zod';
 import { identityShape, type VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import type { Volume } from '../../runtime/container/types.ts';
 import { type Channel, sendStream, volumeFrames } from '../../swarm/rpc/index.ts';
-import { flush, run, start, untilEnded } from './programs.ts';
+import { flush, run, start, untilEnded } from './executables.ts';
 
 /** File systems round their times down, and the kernel's clock for them lags. */
 const timeMarginMs = 1_000;

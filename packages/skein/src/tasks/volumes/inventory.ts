@@ -11,7 +11,7 @@ import {
 } from '../../swarm/rpc/index.ts';
 import { isSharedStorage, slotLabel, volumeKind } from '../../swarm/spec/index.ts';
 import { taskLabel } from '../executor/index.ts';
-import { run } from './programs.ts';
+import { run } from './executables.ts';
 
 /** A mount that is silent for longer must not hold up the list of the other volumes. In milliseconds. */
 const patienceMs = 2_000;

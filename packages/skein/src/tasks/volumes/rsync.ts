@@ -10,7 +10,7 @@ import { removeDurably, renameDurably, writeDurably } from '../../base/state/ind
 import type { Volume } from '../../runtime/container/types.ts';
 import { type Channel, readStream, volumeFrames } from '../../swarm/rpc/index.ts';
 import { addReplacedDirectories, type Offer, offerShape } from './changes.ts';
-import { flush, relay, run, start } from './programs.ts';
+import { flush, relay, run, start } from './executables.ts';
 
 /** rsync's exit codes for files that changed or vanished while it read them. */
 const liveChanges = [23, 24];

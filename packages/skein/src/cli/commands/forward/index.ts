@@ -15,7 +15,7 @@ export const forward = command(
     // The other commands of `service` start faster without these.
     const [{ loopback, SshForward }, { Tunnel }] = await Promise.all([
       import('./ssh-forward.ts'),
-      import('./tunnel.ts'),
+      import('./session.ts'),
     ]);
     using opened = new DisposableStack();
     const tunnel = opened.use(new Tunnel(await openSession(client, target, 'forward', { port: remote }), err));

@@ -8,7 +8,7 @@ import { unlessAborted, withTimeout } from '../../../base/time/clock.ts';
 import type { SshHost } from '../../client/host.ts';
 import type { Environment } from '../../client/settings.ts';
 import { sshLogin, startSsh } from '../../client/ssh.ts';
-import type { Tunnel } from './tunnel.ts';
+import type { Tunnel } from './session.ts';
 
 export const loopback = '127.0.0.1';
 /** The user may have to type a password. */

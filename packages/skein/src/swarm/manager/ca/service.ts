@@ -20,7 +20,7 @@ import type { Store } from '../../store/types.ts';
 import { runningChange } from '../data-path/index.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';
 import { callerKey } from '../server/peer.ts';
-import { nodeWithKey, tunnelOffer } from '../tunnel.ts';
+import { nodeWithKey, tunnelOffer } from '../wireguard.ts';
 import { replaceNode } from './signer.ts';
 
 /** NodeCertificateStatus answers once the certificate is in one of these states. */

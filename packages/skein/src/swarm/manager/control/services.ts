@@ -21,7 +21,7 @@ import {
   wantedVirtualIps,
 } from '../allocator/index.ts';
 import { keepStoredForm } from '../comparable-spec.ts';
-import { planJob } from '../schedule/index.ts';
+import { planJob } from '../cron/index.ts';
 import { isJob } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { applyLabels } from './labels.ts';

@@ -10,7 +10,7 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { tunnelNodes } from '../tunnel.ts';
+import { tunnelNodes } from '../wireguard.ts';
 
 const defaultPort = 4789;
 

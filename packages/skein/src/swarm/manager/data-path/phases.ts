@@ -8,7 +8,7 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { isReachable, keyBytes } from '../tunnel.ts';
+import { isReachable, keyBytes } from '../wireguard.ts';
 import { hostName } from './paths.ts';
 
 /** The last report of each node, by node ID. */

@@ -25,8 +25,8 @@ import { LatestCalls } from '../latest-calls.ts';
 import { checkDescription, checkedStatus, checkedUnfitness } from '../reported.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
 import { isAlive, isAttachment } from '../tasks.ts';
-import { concernsTunnels, gossipAddress } from '../tunnel.ts';
 import type { HostWitness } from '../types.ts';
+import { concernsTunnels, gossipAddress } from '../wireguard.ts';
 import { AssignmentSet } from './assignments.ts';
 import {
   assignmentBatchMs,

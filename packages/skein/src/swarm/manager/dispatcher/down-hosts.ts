@@ -2,8 +2,8 @@ import { type Clock, errorText, type Logger, type Timer } from '../../../base/in
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/index.ts';
-import { gossipAddress } from '../tunnel.ts';
 import type { HostWitness } from '../types.ts';
+import { gossipAddress } from '../wireguard.ts';
 import { messages } from './constants.ts';
 
 const pollMs = 1_000;

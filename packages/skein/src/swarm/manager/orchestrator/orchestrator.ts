@@ -4,9 +4,9 @@ import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.
 import { NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeDescriptionSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
+import { dropOutdatedTasks, mayRetry, recordRun } from '../cron/index.ts';
 import { isUnreachable } from '../failover.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
-import { dropOutdatedTasks, mayRetry, recordRun } from '../schedule/index.ts';
 import { isAlive, isJob } from '../tasks.ts';
 import { releaseTasks, restartTasks, settleReplacements } from './restart.ts';
 import { Rollouts } from './rollout.ts';

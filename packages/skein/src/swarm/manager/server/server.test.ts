@@ -33,7 +33,7 @@ import {
   signNodeCertificate,
   workerRole,
 } from '../../identity/index.ts';
-import { tunnelMetadata } from '../tunnel.ts';
+import { tunnelMetadata } from '../wireguard.ts';
 import { startTestCluster, type TestCluster } from './testing/port.ts';
 
 type TestContext = Parameters<typeof startTestCluster>[0];

@@ -5,7 +5,7 @@ import { create } from '@bufbuild/protobuf';
 import { newObjectId } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TestCluster } from './testing/cluster.ts';
-import { tunnelAddress, tunnelMetadata, tunnelNodes, tunnelOffer } from './tunnel.ts';
+import { tunnelAddress, tunnelMetadata, tunnelNodes, tunnelOffer } from './wireguard.ts';
 
 const offer = { publicKey: Buffer.alloc(32, 7), address: '192.0.2.9' };
 
