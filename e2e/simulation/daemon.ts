@@ -58,12 +58,12 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
   await network.adopt(new Set(withNetwork.map(({ id }) => id)));
 
   let isRestarting = false;
-  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKeys }) => {
+  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys }) => {
     const cluster = new ClusterNetwork({
       ...networking,
       nodeId,
       addresses: { bind: addresses.listen.host, advertise: addresses.advertise.host, dataPath: addresses.dataPath },
-      tunnelKeys,
+      wireguardKeys,
       announcement: { meta: nodeId },
     });
     const executor = new ContainerExecutor({

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { OverlayHost } from '../../../packages/skein/src/net/overlay/overlay-host.ts';
 import type { StoredEndpoint } from '../../../packages/skein/src/net/overlay/state.ts';
-import type { PathProbe, ProbeSpec, TunnelEnd, TunnelSpec } from '../../../packages/skein/src/net/overlay/types.ts';
+import type { PathProbe, ProbeSpec, TunnelEnd, WireguardSpec } from '../../../packages/skein/src/net/overlay/types.ts';
 import type { NamespacePlan } from '../../../packages/skein/src/net/overlay/vxlan/overlay-namespace.ts';
 import { currentProcess } from '../platform/process.ts';
 import { inert, kernelAt, Namespace, ownKernel } from './kernel.ts';
@@ -112,7 +112,7 @@ export function openOverlayHost(
   const kernel = ownKernel();
   const underlay = {
     namespaceOf: (end?: TunnelEnd) => (end?.vtep.includes(':') ? new Namespace(kernel, end.dataPathPort) : kernel.own),
-    apply(specs: readonly TunnelSpec[], { keepsOthers = false } = {}): void {
+    apply(specs: readonly WireguardSpec[], { keepsOthers = false } = {}): void {
       const { tunnels } = ownKernel().machine;
       if (!keepsOthers) tunnels.clear();
       for (const spec of specs) tunnels.set(spec.port, spec);

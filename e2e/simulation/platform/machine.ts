@@ -1,5 +1,5 @@
 /** The machines and the wires between them. */
-import type { TunnelSpec } from '../../../packages/skein/src/net/overlay/types.ts';
+import type { WireguardSpec } from '../../../packages/skein/src/net/overlay/types.ts';
 import type { Scheduler } from './scheduler.ts';
 
 export class Machine {
@@ -16,7 +16,7 @@ export class Machine {
   /** By `Place.key`. */
   readonly receivers = new Map<string, (bytes: Buffer, from: { address: string; port: number }) => void>();
   /** WireGuard, by UDP port. */
-  readonly tunnels = new Map<number, TunnelSpec>();
+  readonly tunnels = new Map<number, WireguardSpec>();
   /** Connections end with a boot. */
   boots = 0;
   #lastPort = 32_767;

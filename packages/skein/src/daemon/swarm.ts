@@ -86,12 +86,12 @@ export async function openSwarm(
   const policyFeatures = policyPlugins(host, log('policy'));
   const forKeeper = { execRoot: daemon.paths.execRoot, fastPath: settings['fast-path'], logger: log('keeper') };
 
-  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKeys, identity }) => {
+  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys, identity }) => {
     const cluster = new ClusterNetwork({
       ...networking,
       nodeId,
       addresses: { bind: addresses.listen.host, advertise: addresses.advertise.host, dataPath: addresses.dataPath },
-      tunnelKeys,
+      wireguardKeys,
       logger: log('gossip'),
       announcement: diagnosis.announcement(identity),
       placeChanged: (place) => leavePlace(forKeeper, place),
@@ -181,7 +181,7 @@ export async function forgetFormerSwarm(
   verdicts.forget();
   if (!stored.hasLosses) return;
   await overlay.leaveCluster({ removeGateway: true });
-  await overlay.setTunnels([]);
+  await overlay.setWireguard([]);
 }
 
 /** Some people give the images a disk of their own. */

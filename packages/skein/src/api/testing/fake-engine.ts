@@ -185,7 +185,7 @@ class FakeNetworking {
         throw new Error('the engine must not open sockets between nodes');
       },
       requireWireguard: async () => {},
-      setTunnels: unused,
+      setWireguard: unused,
       underlayOf: () => {
         throw new Error('the engine must not open sockets between nodes');
       },

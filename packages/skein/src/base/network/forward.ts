@@ -6,7 +6,7 @@ import { finished } from 'node:stream/promises';
 import { hasCode } from '../errors.ts';
 import { notePassed } from '../host/garbage.ts';
 
-export const tunnelPaths = { notices: '/notices', socket: '/socket', openSocket: '/socket/open' } as const;
+export const forwardPaths = { notices: '/notices', socket: '/socket', openSocket: '/socket/open' } as const;
 
 /** Unread bytes of one connection. */
 const windowBytes = 1024 * 1024;
@@ -14,13 +14,13 @@ const windowBytes = 1024 * 1024;
 const pingMs = 30_000;
 
 /** `maxSessionMemory` is in MB. */
-export const tunnelOptions = {
+export const forwardOptions = {
   maxSessionMemory: 64,
   settings: { initialWindowSize: windowBytes, maxFrameSize: 65_536, maxConcurrentStreams: 256 },
 };
 
 /** Widens the session's window, and watches its peer. @returns the reason of its end, if that is known. */
-export function superviseTunnel(session: Http2Session, connection: Duplex): Promise<Error | undefined> {
+export function superviseForward(session: Http2Session, connection: Duplex): Promise<Error | undefined> {
   let isAnswered = true;
   let reason: Error | undefined;
   const pings = setInterval(() => {

@@ -12,12 +12,12 @@ import { keyBytes } from '../../swarm/keys/index.ts';
 import {
   addressTowards,
   certificateDirectory,
+  dataPathHost,
   defaultSwarmPort,
   formatHostPort,
   listensEverywhere,
   type NodeAddresses,
   parseHostPort,
-  tunnelAddress,
 } from '../../swarm/node/index.ts';
 import { tableNames } from '../../swarm/store/index.ts';
 import { fipsRefusal } from './envelope.ts';
@@ -131,7 +131,7 @@ export function writeDockerSwarm(state: SwarmState, directory: string): Promise<
       RemoteAddr: managers[0]?.address ?? '',
       ListenAddr: formatHostPort(addresses.listen),
       AdvertiseAddr: state.choosesAddress && !objects ? '' : advertise,
-      DataPathAddr: tunnelAddress(addresses),
+      DataPathAddr: dataPathHost(addresses),
     };
     writeDurablySync(join(unfinished, settingsFile), JSON.stringify(settings));
     const known = managers.map((manager) => ({ node_id: manager.nodeId, addr: manager.address }));

@@ -20,7 +20,7 @@ function clusterWith(overlay: Partial<OverlayDriver>): ClusterNetwork {
   return new ClusterNetwork({
     nodeId: 'node',
     addresses: { bind: address, advertise: address, dataPath: address },
-    tunnelKeys: {
+    wireguardKeys: {
       ensure: () => ({ privateKey: new Uint8Array(32), publicKey: new Uint8Array(32) }),
       retire: () => undefined,
     },
@@ -41,7 +41,7 @@ test('leaving stops the gossip even if docker_gwbridge cannot be removed, so tha
     setEncryptionKeys: async () => undefined,
     underlayOf: () => partOf<NetworkNamespace>({}),
     joinCluster: async () => [],
-    setTunnels: async () => undefined,
+    setWireguard: async () => undefined,
     leaveCluster: async () => {
       throw failure;
     },
@@ -55,7 +55,7 @@ test('leaving stops the gossip even if docker_gwbridge cannot be removed, so tha
 test('a task that waits for the gossip learns that the tunnel cannot be created', async () => {
   const failure = new Error('WireGuard cannot use UDP 4789');
   await using cluster = clusterWith({
-    setTunnels: async () => {
+    setWireguard: async () => {
       throw failure;
     },
   });

@@ -13,7 +13,7 @@ import { IngressEntrance } from '../sandbox/ingress-entrance.ts';
 import type { ContainerNamespaces } from '../sandbox/namespaces.ts';
 import type { NodeAttachment } from '../sandbox/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
-import { DataPathPlan, type DataPathSettings, type Path, type TunnelKey } from './data-path.ts';
+import { DataPathPlan, type DataPathSettings, type Path, type WireguardKey } from './data-path.ts';
 import { DataPathProgress } from './data-path-progress.ts';
 import {
   type ClusterAddresses,
@@ -43,9 +43,9 @@ export interface GossipReport extends Pick<NetworkDBStats, 'drops' | 'localHealt
 }
 
 /** Where this node keeps its key for WireGuard. */
-export interface TunnelKeyStore {
+export interface WireguardKeyStore {
   /** @returns the key, which it creates if there is none. */
-  ensure(): TunnelKey;
+  ensure(): WireguardKey;
   /** The swarm does not use WireGuard. */
   retire(): void;
 }
@@ -58,7 +58,7 @@ export class ClusterNetwork implements AsyncDisposable {
   readonly progress: DataPathProgress;
   readonly #nodeId: string;
   readonly #hostAddresses: ClusterAddresses;
-  readonly #tunnelKeys: TunnelKeyStore;
+  readonly #wireguardKeys: WireguardKeyStore;
   readonly #overlay: OverlayDriver;
   readonly #discovery: Discovery;
   readonly #balancer: LoadBalancer;
@@ -87,7 +87,7 @@ export class ClusterNetwork implements AsyncDisposable {
   constructor(options: {
     nodeId: string;
     addresses: ClusterAddresses;
-    tunnelKeys: TunnelKeyStore;
+    wireguardKeys: WireguardKeyStore;
     overlay: OverlayDriver;
     discovery: Discovery;
     balancer: LoadBalancer;
@@ -99,7 +99,7 @@ export class ClusterNetwork implements AsyncDisposable {
   }) {
     this.#nodeId = options.nodeId;
     this.#hostAddresses = options.addresses;
-    this.#tunnelKeys = options.tunnelKeys;
+    this.#wireguardKeys = options.wireguardKeys;
     this.#plan = new DataPathPlan(options.nodeId, options.addresses, { tunnel: [] }, defaultDataPathPort);
     this.progress = new DataPathProgress(options.nodeId, options.addresses, options.logger);
     this.#overlay = options.overlay;
@@ -238,14 +238,14 @@ export class ClusterNetwork implements AsyncDisposable {
       this.#logger.info({ change: id, phase: Phase[phase] }, 'following a change of the data path');
     try {
       this.progress.endProof();
-      const key = plan.needsKey ? this.#tunnelKeys.ensure() : undefined;
+      const key = plan.needsKey ? this.#wireguardKeys.ensure() : undefined;
       this.progress.wireguardKey = key?.publicKey;
       const tunnels = plan.tunnels(key);
       // A running gossip and its networks leave the other tunnels first.
-      await this.#overlay.setTunnels(tunnels, { keepsOthers: this.#gossip !== undefined });
+      await this.#overlay.setWireguard(tunnels, { keepsOthers: this.#gossip !== undefined });
       if (this.#gossip) await this.#enter(plan);
       else this.#plan = plan;
-      if (key === undefined && settings.dataPath) this.#tunnelKeys.retire();
+      if (key === undefined && settings.dataPath) this.#wireguardKeys.retire();
       if (this.#gossip) await this.#finish(plan);
       this.#pathError = undefined;
     } catch (error) {
@@ -284,7 +284,7 @@ export class ClusterNetwork implements AsyncDisposable {
       await this.#overlay.leaveCluster({ removeGateway: true });
     } finally {
       await gossip?.leave();
-      await this.#overlay.setTunnels([]);
+      await this.#overlay.setWireguard([]);
     }
   }
 
@@ -371,7 +371,7 @@ export class ClusterNetwork implements AsyncDisposable {
       this.#gossips.delete(key);
       await gossip[Symbol.asyncDispose]();
     }
-    await this.#overlay.setTunnels(plan.tunnels(plan.needsKey ? this.#tunnelKeys.ensure() : undefined));
+    await this.#overlay.setWireguard(plan.tunnels(plan.needsKey ? this.#wireguardKeys.ensure() : undefined));
     for (const path of plan.open) await this.#gossipOn(plan, path);
     const { candidate: path } = plan.paths;
     if (path === undefined) return this.progress.tell(plan.change);
@@ -425,7 +425,7 @@ export class ClusterNetwork implements AsyncDisposable {
   #managerHosts(plan = this.#plan, path = plan.paths.gossip): string[] {
     return this.#managers.flatMap(({ peer }) => {
       if (peer === undefined || peer.nodeId === this.#nodeId || peer.addr === '') return [];
-      return path.wireguard ? (plan.tunnelAddress(peer.nodeId) ?? []) : hostOf(peer.addr);
+      return path.wireguard ? (plan.innerAddress(peer.nodeId) ?? []) : hostOf(peer.addr);
     });
   }
 

@@ -8,7 +8,7 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { plainAddress } from '../links/index.ts';
-import type { TunnelEnd, TunnelEnds, TunnelSpec } from '../overlay/types.ts';
+import type { TunnelEnd, TunnelEnds, WireguardSpec } from '../overlay/types.ts';
 import type { ClusterAddresses } from './gossip.ts';
 
 /** As the manager sends them. */
@@ -16,7 +16,7 @@ export type DataPathSettings = Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dat
 
 export type Path = Pick<DataPath, 'wireguard' | 'port' | 'mtu'>;
 
-export interface TunnelKey {
+export interface WireguardKey {
   /** 32 bytes each. */
   readonly privateKey: Uint8Array;
   readonly publicKey: Uint8Array;
@@ -81,7 +81,7 @@ export class DataPathPlan {
   }
 
   /** @throws SkeinError FailedPrecondition if the other nodes would not accept this key. */
-  tunnels(key: TunnelKey | undefined): TunnelSpec[] {
+  tunnels(key: WireguardKey | undefined): WireguardSpec[] {
     const own = this.#tunnel.get(this.#nodeId);
     return this.open
       .filter(({ wireguard }) => wireguard)
@@ -103,7 +103,7 @@ export class DataPathPlan {
 
   /** With WireGuard, gossip and VXLAN only use the address inside the tunnel. */
   addressesOn(path: Path): ClusterAddresses {
-    const own = path.wireguard ? this.tunnelAddress(this.#nodeId) : undefined;
+    const own = path.wireguard ? this.innerAddress(this.#nodeId) : undefined;
     return own === undefined ? this.#hostAddresses : { bind: own, advertise: own, dataPath: own };
   }
 
@@ -122,10 +122,10 @@ export class DataPathPlan {
 
   /** @returns '' for a node that was removed from WireGuard. */
   vtepOf({ nodeId, vtep }: DataPathEnd, path: Path): string {
-    return path.wireguard ? (this.tunnelAddress(nodeId) ?? '') : vtep;
+    return path.wireguard ? (this.innerAddress(nodeId) ?? '') : vtep;
   }
 
-  tunnelAddress(nodeId: string): string | undefined {
+  innerAddress(nodeId: string): string | undefined {
     return this.#tunnel.get(nodeId)?.address;
   }
 

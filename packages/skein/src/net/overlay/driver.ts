@@ -35,8 +35,8 @@ import type {
   PathProbe,
   ProbeSpec,
   TunnelEnd,
-  TunnelSpec,
   VerdictCount,
+  WireguardSpec,
 } from './types.ts';
 import { openProbe } from './vxlan/probe.ts';
 import { linkMtu } from './vxlan/underlay.ts';
@@ -172,7 +172,7 @@ class Driver implements OverlayDriver {
     await this.#host.underlay.requireWireguard(port);
   }
 
-  async setTunnels(specs: readonly TunnelSpec[], options?: { keepsOthers: boolean }): Promise<void> {
+  async setWireguard(specs: readonly WireguardSpec[], options?: { keepsOthers: boolean }): Promise<void> {
     await this.#queue.run(() => {
       const taken = new Set(this.#networks.plainEnds().map(({ dataPathPort }) => dataPathPort));
       const wanted = specs.map((spec) => (taken.has(spec.port) ? { ...spec, sharesPort: true } : spec));

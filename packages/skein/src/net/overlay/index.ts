@@ -14,4 +14,4 @@ export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';
 export type * from './types.ts';
 export { usesEsp } from './vxlan/ends.ts';
-export { tunnelNamespaceNames } from './wireguard/underlay.ts';
+export { wireguardNamespaceNames } from './wireguard/underlay.ts';

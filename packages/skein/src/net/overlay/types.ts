@@ -171,7 +171,7 @@ export interface TunnelPeer {
 }
 
 /** This host's end of WireGuard's tunnels. */
-export interface TunnelSpec {
+export interface WireguardSpec {
   /** 32 bytes. */
   readonly privateKey: Uint8Array;
   /** This host's IPv6 address inside the tunnel, which is its VTEP. */
@@ -304,7 +304,7 @@ export interface OverlayDriver extends AsyncDisposable {
    * Creates WireGuard's tunnels or changes their peers, and removes others. There are two while the swarm changes their port.
    * @throws SkeinError FailedPrecondition if the kernel has no WireGuard, or another program uses the UDP port.
    */
-  setTunnels(specs: readonly TunnelSpec[], options?: { keepsOthers: boolean }): Promise<void>;
+  setWireguard(specs: readonly WireguardSpec[], options?: { keepsOthers: boolean }): Promise<void>;
   /** Takes the previous, the current and the next key of encrypted networks. The current one encrypts. */
   setEncryptionKeys(keys: readonly EncryptionKey[]): Promise<void>;
   encryption(): EncryptionReport;

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { isOurAlias, loadBalancerNamespaceName, networkNamespaceName } from '../../net/links/index.ts';
-import { tunnelNamespaceNames } from '../../net/overlay/index.ts';
+import { wireguardNamespaceNames } from '../../net/overlay/index.ts';
 import type { OverlayDriver } from '../../net/overlay/types.ts';
 import { type ContainerReport, containerNamespaceName, ingressSandboxId } from '../../net/sandbox/index.ts';
 
@@ -21,7 +21,7 @@ export function leftoversOf({ host, namespaceDirectory, overlay, containers }: O
   const namespaces = new Set([
     ...containers.map(({ networkNamespace }) => basename(networkNamespace)),
     ...attached.map(({ networkNamespace }) => basename(networkNamespace)),
-    ...tunnelNamespaceNames,
+    ...wireguardNamespaceNames,
     // The entrance to the routing mesh has its namespace before it can be opened.
     containerNamespaceName(ingressSandboxId),
     ...networks.flatMap((id) => [networkNamespaceName(id), loadBalancerNamespaceName(id)]),

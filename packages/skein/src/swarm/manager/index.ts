@@ -19,4 +19,4 @@ export type { Control } from './types.ts';
 export { unlockKeyOf, withKnownKey } from './unlock-key.ts';
 export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';
 export { isPrunable } from './volumes/needs.ts';
-export { type TunnelOffer, tunnelMetadata } from './wireguard.ts';
+export { type WireguardOffer, wireguardMetadata } from './wireguard.ts';

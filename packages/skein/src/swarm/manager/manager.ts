@@ -25,7 +25,7 @@ import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
-import type { TunnelOffer } from './wireguard.ts';
+import type { WireguardOffer } from './wireguard.ts';
 
 /** How long a node that asks for the root CA waits for the other managers. */
 const rootTimeoutMs = 1_000;
@@ -46,7 +46,7 @@ export interface NewClusterOptions {
   /** The ingress network has to fit it. */
   readonly hostNetwork?: NetworkAllocationOptions['firstHost'];
   /** This node's end of the tunnels, if WireGuard carries the traffic between nodes. */
-  readonly tunnel?: TunnelOffer | undefined;
+  readonly tunnel?: WireguardOffer | undefined;
   readonly spec: ClusterSpec | undefined;
 }
 
@@ -83,8 +83,8 @@ export interface ManagerOptions {
     /** Whether the node is new to the swarm. If it fails to become a manager, the others forget it. */
     readonly isNewNode: boolean;
   };
-  /** Continues as the only manager, with everything that it knows. `tunnelAddress` is as in `TunnelOffer`. */
-  readonly forceNewCluster?: { readonly tunnelAddress: string };
+  /** Continues as the only manager, with everything that it knows. `dataPathHost` is as in `WireguardOffer`. */
+  readonly forceNewCluster?: { readonly dataPathHost: string };
   /** Called once if the other managers removed this one. */
   readonly onExpelled?: (reason: string) => void;
 }
@@ -132,7 +132,7 @@ export class Manager implements AsyncDisposable {
     const { store } = replication;
     peers.follow(store);
     if (options.newCluster) createCluster(store, options, options.newCluster);
-    if (options.forceNewCluster) continueAlone(store, identity.nodeId, options.forceNewCluster.tunnelAddress);
+    if (options.forceNewCluster) continueAlone(store, identity.nodeId, options.forceNewCluster.dataPathHost);
     const leader = parts.use(new LeaderWatch<Leader>(replication, identity.nodeId));
     const { refusals } = port;
     const forwarder = parts.use(
@@ -329,11 +329,11 @@ function readOnly(store: Store): ControlOptions['store'] {
  * The other managers are lost or belong to the former cluster. Their nodes stay, as workers. This host may have another
  * address than before.
  */
-function continueAlone(store: Store, ownId: string, tunnelAddress: string): void {
+function continueAlone(store: Store, ownId: string, dataPathHost: string): void {
   store.update((tx) => {
     for (const stored of tx.list('node')) {
       const node = clone(NodeSchema, stored);
-      if (node.id === ownId) node.wireguardAddr = node.wireguardKey.length > 0 ? tunnelAddress : '';
+      if (node.id === ownId) node.wireguardAddr = node.wireguardKey.length > 0 ? dataPathHost : '';
       else if (node.spec?.desiredRole === NodeRole.MANAGER) node.spec.desiredRole = NodeRole.WORKER;
       else continue;
       tx.update('node', node);

@@ -31,7 +31,7 @@ import {
 import { withoutAuthority } from './ca/index.ts';
 import { createBootstrapKeys } from './keymanager.ts';
 import { updateUnlockKey } from './unlock-key.ts';
-import type { TunnelOffer } from './wireguard.ts';
+import type { WireguardOffer } from './wireguard.ts';
 
 /** The name of every swarm's cluster object. */
 export const clusterName = 'default';
@@ -59,7 +59,7 @@ export interface NewCluster {
   /** UDP port of the VXLAN data path; 0 for 4789. */
   readonly dataPathPort: number;
   /** The first manager's end of the tunnels, if WireGuard carries the traffic between nodes. */
-  readonly tunnel?: TunnelOffer | undefined;
+  readonly tunnel?: WireguardOffer | undefined;
   /** Settings from `swarm init`. Missing parts get their defaults. */
   readonly spec: ClusterSpec | undefined;
   /** The first manager. */

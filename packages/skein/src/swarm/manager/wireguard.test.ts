@@ -5,25 +5,27 @@ import { create } from '@bufbuild/protobuf';
 import { newObjectId } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TestCluster } from './testing/cluster.ts';
-import { tunnelAddress, tunnelMetadata, tunnelNodes, tunnelOffer } from './wireguard.ts';
+import { innerAddress, wireguardMetadata, wireguardNodes, wireguardOffer } from './wireguard.ts';
 
 const offer = { publicKey: Buffer.alloc(32, 7), address: '192.0.2.9' };
 
 test('a node offers its key when it joins; a dockerd and an unusable address are refused', () => {
   for (const address of ['', '192.0.2.9', '2001:db8::9'])
-    assert.deepEqual(tunnelOffer(new Headers(tunnelMetadata({ ...offer, address }))), { ...offer, address });
+    assert.deepEqual(wireguardOffer(new Headers(wireguardMetadata({ ...offer, address }))), { ...offer, address });
   for (const address of ['x', 'fe80::1%eth0'])
-    assert.throws(() => tunnelOffer(new Headers(tunnelMetadata({ ...offer, address }))), { code: 'InvalidArgument' });
-  assert.throws(() => tunnelOffer(new Headers()), {
+    assert.throws(() => wireguardOffer(new Headers(wireguardMetadata({ ...offer, address }))), {
+      code: 'InvalidArgument',
+    });
+  assert.throws(() => wireguardOffer(new Headers()), {
     message: /WireGuard, which dockerd and older versions of Skein do not support/,
   });
 });
 
 test('each node has its own address inside the tunnels', () => {
-  const addresses = Array.from({ length: 1000 }, () => tunnelAddress(newObjectId()));
+  const addresses = Array.from({ length: 1000 }, () => innerAddress(newObjectId()));
   assert.equal(new Set(addresses).size, 1000);
   assert.ok(addresses.every((address) => isIPv6(address) && address.startsWith('fd73:6b65:696e:')));
-  assert.equal(tunnelAddress('node'), tunnelAddress('node'));
+  assert.equal(innerAddress('node'), innerAddress('node'));
 });
 
 test('the nodes that have connected are listed, with the address that they chose or that the managers see', async () => {
@@ -37,6 +39,6 @@ test('the nodes that have connected are listed, with the address that they chose
     tx.create('node', create(NodeSchema, { id: 'seen', wireguardKey, status }));
     tx.create('node', create(NodeSchema, { id: 'chosen', wireguardKey, wireguardAddr, status }));
   });
-  const nodes = cluster.store.view(tunnelNodes).map(({ nodeId, endpoint }) => `${nodeId} ${endpoint}`);
+  const nodes = cluster.store.view(wireguardNodes).map(({ nodeId, endpoint }) => `${nodeId} ${endpoint}`);
   assert.deepEqual(nodes.sort(), ['chosen 192.0.2.9', 'seen 198.51.100.1']);
 });

@@ -15,14 +15,14 @@ export const keyBytes = 32;
 const hashDigits = 20;
 
 /** A node's end of the tunnels, as it reports it to the managers. */
-export interface TunnelOffer {
+export interface WireguardOffer {
   readonly publicKey: Uint8Array;
   /** '' for the address that the managers see. */
   readonly address: string;
 }
 
 /** @returns the metadata with which a node joins. */
-export const tunnelMetadata = ({ publicKey, address }: TunnelOffer): Record<string, string> => ({
+export const wireguardMetadata = ({ publicKey, address }: WireguardOffer): Record<string, string> => ({
   [joining.key]: Buffer.from(publicKey).toString('base64'),
   [joining.address]: address,
 });
@@ -31,7 +31,7 @@ export const tunnelMetadata = ({ publicKey, address }: TunnelOffer): Record<stri
  * @throws SkeinError FailedPrecondition if the host that sent this metadata offers no key: it runs dockerd. InvalidArgument
  * if the other nodes could not use its address.
  */
-export function tunnelOffer(metadata: Headers): TunnelOffer {
+export function wireguardOffer(metadata: Headers): WireguardOffer {
   const publicKey = Buffer.from(metadata.get(joining.key) ?? '', 'base64');
   const address = metadata.get(joining.address) ?? '';
   if (publicKey.length !== keyBytes)
@@ -47,7 +47,7 @@ export function tunnelOffer(metadata: Headers): TunnelOffer {
 export const isReachable = (address: string): boolean => isIP(address) !== 0 && !address.includes('%');
 
 /** @returns the address of a node inside the tunnels. It depends only on the node's ID. */
-export function tunnelAddress(nodeId: string): string {
+export function innerAddress(nodeId: string): string {
   const digits = createHash('sha256').update(nodeId).digest('hex').slice(0, hashDigits);
   const address = [wireguardPrefix, ...(digits.match(/.{4}/g) ?? [])].join(':');
   // In the notation of RFC 5952, as the kernel and the gossip have it.
@@ -56,21 +56,21 @@ export function tunnelAddress(nodeId: string): string {
 
 /** @returns the address at which the gossip knows a node. */
 export const gossipAddress = (transaction: ReadTransaction, nodeId: string, address: string): string =>
-  transaction.list('cluster').some(({ wireguard }) => wireguard) ? tunnelAddress(nodeId) : address;
+  transaction.list('cluster').some(({ wireguard }) => wireguard) ? innerAddress(nodeId) : address;
 
 /** @returns the node that has this public key. */
 export const nodeWithKey = (transaction: ReadTransaction, publicKey: Uint8Array): Node | undefined =>
   transaction.list('node').find(({ wireguardKey }) => Buffer.compare(wireguardKey, publicKey) === 0);
 
 /** @returns the ends of all nodes that have connected to a manager. */
-export function tunnelNodes(transaction: ReadTransaction): TunnelNode[] {
+export function wireguardNodes(transaction: ReadTransaction): TunnelNode[] {
   return transaction.list('node').flatMap((node) => {
     const endpoint = endpointOf(node);
     if (node.wireguardKey.length === 0 || !isReachable(endpoint)) return [];
     return create(TunnelNodeSchema, {
       nodeId: node.id,
       publicKey: node.wireguardKey,
-      address: tunnelAddress(node.id),
+      address: innerAddress(node.id),
       endpoint,
     });
   });
@@ -78,7 +78,7 @@ export function tunnelNodes(transaction: ReadTransaction): TunnelNode[] {
 
 const endpointOf = ({ wireguardAddr, status }: Node): string => wireguardAddr || (status?.addr ?? '');
 
-/** @returns whether an event may change `tunnelNodes`. */
+/** @returns whether an event may change `wireguardNodes`. */
 export function concernsTunnels({ table, action, object, previous }: StoreEvent): boolean {
   if (table !== 'node') return false;
   const [node, before] = [object as Node, previous as Node | undefined];

@@ -128,8 +128,8 @@ export interface NodeAddresses {
   readonly dataPath: string;
 }
 
-/** @returns the address for `TunnelOffer`. */
-export const tunnelAddress = ({ advertise, dataPath }: NodeAddresses): string =>
+/** @returns the address for `WireguardOffer`. */
+export const dataPathHost = ({ advertise, dataPath }: NodeAddresses): string =>
   dataPath === advertise.host ? '' : dataPath;
 
 /** @returns the address at which this host reaches its own listener, as `host:port`. */

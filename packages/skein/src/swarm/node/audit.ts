@@ -12,7 +12,7 @@ import {
   membershipPath,
   readMembership,
 } from './state.ts';
-import { readTunnelKey, tunnelKeyFile } from './wireguard-key.ts';
+import { readWireguardKey, wireguardKeyFile } from './wireguard-key.ts';
 
 export interface SwarmAuditOptions {
   readonly directory: string;
@@ -43,7 +43,7 @@ export function auditSwarm(audit: Audit, { directory, isInUse, giveUp }: SwarmAu
 
   const { isSealed } = auditIdentity(audit, certificates, loss);
   if (isSealed) audit.require(keysPath(directory), loss);
-  if (state?.usesWireguard) audit.require(join(directory, tunnelKeyFile), loss);
-  audit.attempt(() => readTunnelKey(directory), loss);
+  if (state?.usesWireguard) audit.require(join(directory, wireguardKeyFile), loss);
+  audit.attempt(() => readWireguardKey(directory), loss);
   if (state?.role === 'manager') auditReplication(audit, managerDirectory(directory), loss);
 }

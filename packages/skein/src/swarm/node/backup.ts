@@ -6,10 +6,10 @@ import { Audit, DamagedState } from '../../base/state/index.ts';
 import { auditIdentity } from '../identity/index.ts';
 import { isLocked } from '../keys/index.ts';
 import { certificateDirectory, readMembership } from './state.ts';
-import { readTunnelKey, tunnelKeyFile } from './wireguard-key.ts';
+import { readWireguardKey, wireguardKeyFile } from './wireguard-key.ts';
 
 /** Files of a manager besides its store, by their path in the state directory. */
-const files = ['node.json', 'keys.json', tunnelKeyFile];
+const files = ['node.json', 'keys.json', wireguardKeyFile];
 const certificates = 'certificates';
 const storeFile = 'manager/store.db';
 /** Where the archive's entries belong: the data root. */
@@ -50,9 +50,9 @@ export function checkBackupFiles(stateDirectory: string): void {
   const loss = { remedy: 'make the backup on another manager', accept: () => {} };
   const usesWireguard = audit.attempt(() => readMembership(stateDirectory), loss)?.usesWireguard;
   for (const name of files)
-    if (name !== tunnelKeyFile || usesWireguard) audit.require(join(stateDirectory, name), loss);
+    if (name !== wireguardKeyFile || usesWireguard) audit.require(join(stateDirectory, name), loss);
   audit.attempt(() => isLocked(stateDirectory), loss);
-  audit.attempt(() => readTunnelKey(stateDirectory), loss);
+  audit.attempt(() => readWireguardKey(stateDirectory), loss);
   auditIdentity(audit, certificateDirectory(stateDirectory), loss);
   if (audit.findings.length > 0) throw new DamagedState(audit.findings);
 }

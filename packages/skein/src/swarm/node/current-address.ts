@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { errorText, invalid, type Logger } from '../../base/index.ts';
 import {
   addressTowards,
+  dataPathHost,
   defaultSwarmPort,
   formatHostPort,
   type Interfaces,
@@ -12,7 +13,6 @@ import {
   type NodeAddresses,
   parseHostPort,
   resolveAddresses,
-  tunnelAddress,
 } from './addresses.ts';
 import { addressLost } from './errors.ts';
 import type { MembershipState } from './state.ts';
@@ -116,7 +116,7 @@ export function withChangedAddress(
     {
       listenAddress: formatHostPort(listen),
       advertiseAddress: formatHostPort(given),
-      dataPathAddress: change.dataPathAddress || tunnelAddress(state.addresses),
+      dataPathAddress: change.dataPathAddress || dataPathHost(state.addresses),
     },
     interfaces,
   );
@@ -129,7 +129,7 @@ export function withChangedAddress(
     throw refuse(
       `the swarm's data path uses IPv${isIP(dataPath)}: give such an address instead of ${addresses.dataPath}`,
     );
-  if (usesWireguard && tunnelAddress(addresses) !== tunnelAddress(state.addresses))
+  if (usesWireguard && dataPathHost(addresses) !== dataPathHost(state.addresses))
     throw refuse(
       `with WireGuard, the data path address cannot change to ${addresses.dataPath}: leave the swarm and join again`,
     );

@@ -10,7 +10,7 @@ import {
   NodeIdentity,
   workerRole,
 } from '../identity/index.ts';
-import { checkedAuthority, joinMetadata, type TunnelOffer, tunnelMetadata } from '../manager/index.ts';
+import { checkedAuthority, joinMetadata, type WireguardOffer, wireguardMetadata } from '../manager/index.ts';
 import { addressTowards, listensEverywhere } from './addresses.ts';
 import { noManagerAnswers } from './errors.ts';
 import type { ManagerBeginning } from './membership.ts';
@@ -23,14 +23,14 @@ export const sessionTimeoutMs = 20_000;
 const dataPathPorts = { first: 1024, last: 49151 } as const;
 
 /**
- * Requests a certificate. @param offerTunnel creates this node's key for WireGuard.
+ * Requests a certificate. @param offerWireguard creates this node's key for WireGuard.
  * @throws SkeinError Unavailable with the managers' addresses if none answers in time.
  */
 export async function enrol(
   context: IdentityContext,
   request: JoinRequest,
   managers: readonly string[],
-  offerTunnel: (port: number) => Promise<TunnelOffer>,
+  offerWireguard: (port: number) => Promise<WireguardOffer>,
   signal: AbortSignal,
 ): Promise<NodeIdentity> {
   const timeout = AbortSignal.timeout(sessionTimeoutMs);
@@ -41,7 +41,7 @@ export async function enrol(
       availability: availabilityOf(request.availability),
       metadata: async ({ wireguardPort }) => ({
         ...joinMetadata(),
-        ...(wireguardPort !== undefined && tunnelMetadata(await offerTunnel(wireguardPort))),
+        ...(wireguardPort !== undefined && wireguardMetadata(await offerWireguard(wireguardPort))),
       }),
       signal: AbortSignal.any([signal, timeout]),
     });
@@ -55,7 +55,7 @@ export async function enrol(
 export async function newCluster(
   context: IdentityContext,
   request: InitRequest,
-  tunnel: TunnelOffer | undefined,
+  tunnel: WireguardOffer | undefined,
 ): Promise<{ identity: NodeIdentity; beginning: ManagerBeginning }> {
   const { availability, defaultAddressPool, subnetSize, dataPathPort, spec } = request;
   const authority = await firstAuthority(spec);

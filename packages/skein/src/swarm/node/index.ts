@@ -6,12 +6,12 @@
 
 export {
   addressTowards,
+  dataPathHost,
   defaultSwarmPort,
   formatHostPort,
   listensEverywhere,
   type NodeAddresses,
   parseHostPort,
-  tunnelAddress,
 } from './addresses.ts';
 export { auditSwarm } from './audit.ts';
 export { checkDataPathPort } from './enrolment.ts';

@@ -8,7 +8,7 @@ import { managerRole, type NodeIdentity } from '../identity/index.ts';
 import { type LocalRoute, Manager, type NewClusterOptions, notPromoted } from '../manager/index.ts';
 import { hasVote, killStrayEtcd } from '../replication/index.ts';
 import type { NodeVolumes } from '../rpc/index.ts';
-import { formatHostPort, localAddress, tunnelAddress } from './addresses.ts';
+import { dataPathHost, formatHostPort, localAddress } from './addresses.ts';
 import type { KeyHolder } from './key-holder.ts';
 import {
   agentDirectory,
@@ -16,7 +16,7 @@ import {
   managerDirectory,
   recordRemoving,
   removeMembership,
-  tunnelKeys,
+  wireguardKeys,
   writeMembership,
 } from './state.ts';
 import type { HostExecutor, HostExecutorFactory } from './types.ts';
@@ -93,7 +93,7 @@ export class Membership implements AsyncDisposable {
         identity,
         addresses: state.addresses,
         tlsInfo: () => identity.tlsInfo(),
-        tunnelKeys: tunnelKeys(context.stateDirectory),
+        wireguardKeys: wireguardKeys(context.stateDirectory),
       }),
     );
     const membership = new Membership(context, state, identity, host);
@@ -231,7 +231,7 @@ export class Membership implements AsyncDisposable {
       ...(beginning.kind === 'new' && {
         newCluster: { ...beginning.cluster, hostNetwork: this.#context.hostNetwork?.(addresses.dataPath) },
       }),
-      ...(beginning.kind === 'force-new' && { forceNewCluster: { tunnelAddress: tunnelAddress(addresses) } }),
+      ...(beginning.kind === 'force-new' && { forceNewCluster: { dataPathHost: dataPathHost(addresses) } }),
       ...(beginning.kind === 'join' && {
         join: {
           addresses: known,

@@ -4,11 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff, errorText, invalid, paces, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
-import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';
+import { isNotPromoted, type WireguardOffer } from '../manager/index.ts';
 import type { ClusterLogs, Control } from '../manager/types.ts';
 import { killStrayEtcd } from '../replication/index.ts';
 import { AddressWatch } from './address-watch.ts';
-import { localAddress, managerAddress, type NodeAddresses, resolveAddresses, tunnelAddress } from './addresses.ts';
+import { dataPathHost, localAddress, managerAddress, type NodeAddresses, resolveAddresses } from './addresses.ts';
 import { backup, checkBackupFiles, removeUnfinishedBackups } from './backup.ts';
 import { choosesAddress, withChangedAddress, withCurrentAddress, withLinks } from './current-address.ts';
 import { advertisedTo, checkDataPathPort, enrol, leavingIdentity, newCluster, sessionTimeoutMs } from './enrolment.ts';
@@ -43,7 +43,7 @@ import {
   writeMembership,
 } from './state.ts';
 import type { AddressChange, InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
-import { ensureTunnelKey, readTunnelKey } from './wireguard-key.ts';
+import { ensureWireguardKey, readWireguardKey } from './wireguard-key.ts';
 
 const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */
@@ -129,7 +129,7 @@ class Node implements SwarmNode {
       checkDataPathPort(request.dataPathPort);
       const place = { addresses, managers: [], choosesAddress: choosesAddress(request.advertiseAddress) };
       return this.#becomeMember(place, async () => {
-        const tunnel = request.usesWireguard ? await this.#offerTunnel(addresses, request.dataPathPort) : undefined;
+        const tunnel = request.usesWireguard ? await this.#offerWireguard(addresses, request.dataPathPort) : undefined;
         return newCluster(this.#identityContext(), request, tunnel);
       });
     });
@@ -142,7 +142,7 @@ class Node implements SwarmNode {
   async #forceNewCluster(current: MembershipState, request: InitRequest): Promise<string> {
     if (this.#phase.kind === 'locked') throw swarmLocked();
     if (current.role === 'worker') throw notManagerWorker();
-    if (request.usesWireguard && !readTunnelKey(this.#context.stateDirectory))
+    if (request.usesWireguard && !readWireguardKey(this.#context.stateDirectory))
       throw invalid(
         '--force-new-cluster keeps the data path: change it afterwards with "skein swarm update --data-path wireguard"',
       );
@@ -177,7 +177,7 @@ class Node implements SwarmNode {
     const membership = await this.#changes.run(() => {
       if (!this.#phase.state) throw notInSwarm();
       if (this.#phase.kind === 'locked') throw swarmLocked();
-      const usesWireguard = readTunnelKey(this.#context.stateDirectory) !== undefined;
+      const usesWireguard = readWireguardKey(this.#context.stateDirectory) !== undefined;
       return this.#restart(withChangedAddress(this.#phase.state, change, usesWireguard));
     });
     if (!(await this.#hasSession(membership))) throw noSessionYet(membership.agent.status().lastError);
@@ -199,18 +199,18 @@ class Node implements SwarmNode {
       const addresses = resolveAddresses({ ...request, advertiseAddress: await advertisedTo(managers, request) });
       const place = { addresses, managers, choosesAddress: choosesAddress(request.advertiseAddress) };
       await this.#becomeMember(place, async () => {
-        const offerTunnel = (port: number) => this.#offerTunnel(addresses, port);
-        const identity = await enrol(this.#identityContext(), request, managers, offerTunnel, this.#closing.signal);
+        const offerWireguard = (port: number) => this.#offerWireguard(addresses, port);
+        const identity = await enrol(this.#identityContext(), request, managers, offerWireguard, this.#closing.signal);
         return { identity, beginning: { kind: 'join' } };
       });
     });
   }
 
   /** @throws SkeinError FailedPrecondition if this host cannot have WireGuard at this UDP port. */
-  async #offerTunnel(addresses: NodeAddresses, port: number): Promise<TunnelOffer> {
+  async #offerWireguard(addresses: NodeAddresses, port: number): Promise<WireguardOffer> {
     await this.#context.requireWireguard(port);
-    const { publicKey } = ensureTunnelKey(this.#context.stateDirectory);
-    return { publicKey, address: tunnelAddress(addresses) };
+    const { publicKey } = ensureWireguardKey(this.#context.stateDirectory);
+    return { publicKey, address: dataPathHost(addresses) };
   }
 
   leave(force: boolean): Promise<void> {

@@ -15,7 +15,7 @@ import {
   writeDurablySync,
 } from '../../base/state/index.ts';
 import { killStrayEtcd } from '../replication/index.ts';
-import { ensureTunnelKey, retireTunnelKey, type TunnelKey, tunnelKeyFile } from './wireguard-key.ts';
+import { ensureWireguardKey, retireWireguardKey, type WireguardKey, wireguardKeyFile } from './wireguard-key.ts';
 
 const hostPort = z.object({ host: z.string(), port: z.number() });
 const schema = z.object({
@@ -54,7 +54,7 @@ export function readMembership(directory: string): MembershipState | undefined {
 /** Stores the membership durably. */
 export async function writeMembership(directory: string, state: MembershipState): Promise<void> {
   makeDirectoryDurably(directory);
-  write(directory, state, existsSync(join(directory, tunnelKeyFile)));
+  write(directory, state, existsSync(join(directory, wireguardKeyFile)));
   clearIntentions(directory);
 }
 
@@ -63,27 +63,27 @@ function write(directory: string, state: MembershipState, usesWireguard: boolean
   writeDurablySync(membershipPath(directory), JSON.stringify({ ...state, usesWireguard: usesWireguard || undefined }));
 }
 
-export interface TunnelKeys {
-  ensure(): TunnelKey;
+export interface WireguardKeys {
+  ensure(): WireguardKey;
   retire(): void;
 }
 
 /** The key of a member whose swarm may change its data path. The membership never names a key that is not there. */
-export function tunnelKeys(directory: string): TunnelKeys {
+export function wireguardKeys(directory: string): WireguardKeys {
   const record = (usesWireguard: boolean): void => {
     const state = readMembership(directory);
     if (state && (state.usesWireguard ?? false) !== usesWireguard) write(directory, state, usesWireguard);
   };
   return {
     ensure: () => {
-      const key = ensureTunnelKey(directory);
+      const key = ensureWireguardKey(directory);
       record(true);
       return key;
     },
     retire: () => {
-      if (!existsSync(join(directory, tunnelKeyFile))) return;
+      if (!existsSync(join(directory, wireguardKeyFile))) return;
       record(false);
-      retireTunnelKey(directory);
+      retireWireguardKey(directory);
     },
   };
 }

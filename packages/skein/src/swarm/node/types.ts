@@ -8,7 +8,7 @@ import type { NodeIdentity } from '../identity/index.ts';
 import type { ClusterLogs, Control, HostWitness } from '../manager/types.ts';
 import type { CurrentOptions, EtcdCondition } from '../replication/index.ts';
 import type { NodeAddresses } from './addresses.ts';
-import type { TunnelKeys } from './state.ts';
+import type { WireguardKeys } from './state.ts';
 
 export type Availability = 'active' | 'pause' | 'drain';
 
@@ -137,7 +137,7 @@ export type HostExecutorFactory = (host: {
   readonly nodeId: string;
   readonly addresses: NodeAddresses;
   readonly tlsInfo: () => NodeTLSInfo | undefined;
-  readonly tunnelKeys: TunnelKeys;
+  readonly wireguardKeys: WireguardKeys;
   /** For connections with other nodes. */
   readonly identity: Pick<NodeIdentity, 'nodeId' | 'credentials' | 'onChange'>;
 }) => HostExecutor;

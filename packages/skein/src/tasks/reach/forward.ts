@@ -1,10 +1,10 @@
-/** The manager's side of a forward: serves one client's tunnel, and finds a task for each of its connections. */
+/** The manager's side of a forward: serves one client's session, and finds a task for each of its connections. */
 import { setMaxListeners } from 'node:events';
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import { addAbortSignal, type Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, hasCode, type Limit, printable, retryMs, SkeinError } from '../../base/index.ts';
-import { breakOff, superviseTunnel, tunnelOptions, tunnelPaths } from '../../base/network/forward.ts';
+import { breakOff, forwardOptions, forwardPaths, superviseForward } from '../../base/network/forward.ts';
 import type { ChosenTask } from '../exec/index.ts';
 import { ForwardSocket } from './forward-socket.ts';
 
@@ -38,28 +38,28 @@ export class Forward {
   /** Ends with the client's connection, or with the signal. So does everything that was opened for it. */
   async serve(connection: Duplex, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
-    const session = performServerHandshake(connection, tunnelOptions);
+    const session = performServerHandshake(connection, forwardOptions);
     session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       // A reset is the client's way to end a request.
       stream.on('error', () => {});
       this.#answer(stream, headers).catch((error: unknown) => reply(stream, 500, errorText(error)));
     });
     signal.addEventListener('abort', () => session.destroy(), { signal: this.#ended.signal });
-    await superviseTunnel(session, connection);
+    await superviseForward(session, connection);
     this.#ended.abort(new SkeinError('Canceled', 'the forward has ended'));
     // The client was told if it could not be opened.
     (await this.#socket?.catch(() => undefined))?.[Symbol.dispose]();
   }
 
   async #answer(stream: ServerHttp2Stream, { ':method': method, ':path': path }: IncomingHttpHeaders): Promise<void> {
-    if (method === 'CONNECT' || path === tunnelPaths.notices) stream.respond({ ':status': 200 });
+    if (method === 'CONNECT' || path === forwardPaths.notices) stream.respond({ ':status': 200 });
     if (method === 'CONNECT') return await this.#carry(stream);
-    if (path === tunnelPaths.notices) {
+    if (path === forwardPaths.notices) {
       this.#notices = stream;
-    } else if (path === tunnelPaths.socket) {
+    } else if (path === forwardPaths.socket) {
       this.#socket ??= ForwardSocket.listen(this.#target.apiSocket, (client) => void this.#carry(client));
       reply(stream, 200, (await this.#socket).path);
-    } else if (path === tunnelPaths.openSocket) {
+    } else if (path === forwardPaths.openSocket) {
       if ((await this.#socket)?.open()) reply(stream, 200, '');
       else reply(stream, 409, "no connection has reached the daemon's socket");
     } else reply(stream, 404, 'page not found');

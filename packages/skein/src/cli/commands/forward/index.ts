@@ -13,14 +13,14 @@ export const forward = command(
   async ({ client, out, err, signal, environment }, _flags, [target = '', ports = '']) => {
     const { local, remote } = parsePorts(ports);
     // The other commands of `service` start faster without these.
-    const [{ loopback, SshForward }, { Tunnel }] = await Promise.all([
+    const [{ loopback, SshForward }, { ForwardSession }] = await Promise.all([
       import('./ssh-forward.ts'),
       import('./session.ts'),
     ]);
     using opened = new DisposableStack();
-    const tunnel = opened.use(new Tunnel(await openSession(client, target, 'forward', { port: remote }), err));
+    const session = opened.use(new ForwardSession(await openSession(client, target, 'forward', { port: remote }), err));
     const listen = async (port: number): Promise<Server> => {
-      const server = createServer({ allowHalfOpen: true, noDelay: true }, (connection) => tunnel.carry(connection));
+      const server = createServer({ allowHalfOpen: true, noDelay: true }, (connection) => session.carry(connection));
       opened.defer(() => server.close());
       await once(server.listen(port, loopback), 'listening').catch((cause: unknown) => {
         const reason = hasCode(cause, 'EADDRINUSE') ? 'another program uses it' : errorText(cause);
@@ -31,11 +31,11 @@ export const forward = command(
     };
     const server = await listen(local);
     const { port } = server.address() as AddressInfo;
-    const ends = [tunnel.ended];
+    const ends = [session.ended];
     if (client.host.kind === 'ssh') {
       server.close();
       try {
-        ends.push(opened.use(await SshForward.start(client.host, environment, port, tunnel, signal)).ended);
+        ends.push(opened.use(await SshForward.start(client.host, environment, port, session, signal)).ended);
       } catch (error) {
         if (signal.aborted) return;
         err.write(`Using the API's connection, which is slower, because ssh cannot forward: ${errorText(error)}\n`);

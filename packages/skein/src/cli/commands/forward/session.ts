@@ -5,13 +5,13 @@ import type { Duplex, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import {
   breakOff,
+  forwardOptions,
+  forwardPaths,
   joinConnections,
-  superviseTunnel,
-  tunnelOptions,
-  tunnelPaths,
+  superviseForward,
 } from '../../../base/network/forward.ts';
 
-export class Tunnel implements Disposable {
+export class ForwardSession implements Disposable {
   /** Resolves with the reason. */
   readonly ended: Promise<string>;
   readonly #session: ClientHttp2Session;
@@ -24,10 +24,10 @@ export class Tunnel implements Disposable {
     // Other commands should not wait for this module.
     const { connect } = process.getBuiltinModule('node:http2');
     this.#connection = connection;
-    this.#session = connect('http://skein', { ...tunnelOptions, createConnection: () => connection });
-    this.ended = superviseTunnel(this.#session, connection).then((error) => error?.message ?? 'the daemon closed it');
+    this.#session = connect('http://skein', { ...forwardOptions, createConnection: () => connection });
+    this.ended = superviseForward(this.#session, connection).then((error) => error?.message ?? 'the daemon closed it');
     this.#session
-      .request({ ':path': tunnelPaths.notices })
+      .request({ ':path': forwardPaths.notices })
       .setEncoding('utf8')
       .on('data', (lines: string) => notices.write(lines))
       // `ended` has the reason.

@@ -3,12 +3,12 @@ import { type ChildProcessWithoutNullStreams, execFile } from 'node:child_proces
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { promisify } from 'node:util';
-import { tunnelPaths } from '../../../base/network/forward.ts';
+import { forwardPaths } from '../../../base/network/forward.ts';
 import { unlessAborted, withTimeout } from '../../../base/time/clock.ts';
 import type { SshHost } from '../../client/host.ts';
 import type { Environment } from '../../client/settings.ts';
 import { sshLogin, startSsh } from '../../client/ssh.ts';
-import type { Tunnel } from './session.ts';
+import type { ForwardSession } from './session.ts';
 
 export const loopback = '127.0.0.1';
 /** The user may have to type a password. */
@@ -55,10 +55,10 @@ export class SshForward implements Disposable {
     host: SshHost,
     environment: Environment,
     port: number,
-    tunnel: Tunnel,
+    session: ForwardSession,
     signal: AbortSignal,
   ): Promise<SshForward> {
-    const path = await unlessAborted(tunnel.post(tunnelPaths.socket), signal);
+    const path = await unlessAborted(session.post(forwardPaths.socket), signal);
     if (!/^\/[\w./-]+$/.test(path)) throw new Error(`ssh would misread the path ${path}`);
     const words = [
       // A shared connection would keep the port open after this command.
@@ -69,7 +69,7 @@ export class SshForward implements Disposable {
     ];
     const forward = new SshForward(words, environment);
     try {
-      await unlessAborted(forward.#prove(port, tunnel), withTimeout(signal, startTimeoutMs));
+      await unlessAborted(forward.#prove(port, session), withTimeout(signal, startTimeoutMs));
       return forward;
     } catch (error) {
       forward[Symbol.dispose]();
@@ -78,13 +78,13 @@ export class SshForward implements Disposable {
     }
   }
 
-  async #prove(port: number, tunnel: Tunnel): Promise<void> {
+  async #prove(port: number, session: ForwardSession): Promise<void> {
     this.#ssh.stdin.write('\n');
     const failure = await Promise.race([once(this.#ssh.stdout, 'data').then(() => undefined), this.ended]);
     if (failure !== undefined) throw new Error(failure);
     // The daemon closes this connection, or else ssh does. Only the daemon knows which.
     await new Promise((closed) => connect(port, loopback).on('error', closed).once('close', closed).end().resume());
-    await tunnel.post(tunnelPaths.openSocket).catch((cause: unknown) => {
+    await session.post(forwardPaths.openSocket).catch((cause: unknown) => {
       throw new Error('sshd does not connect to the daemon (see AllowStreamLocalForwarding in sshd_config)', { cause });
     });
   }

@@ -7,17 +7,17 @@ import { type TestContext, test } from 'node:test';
 import { NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn, Wireguard } from '@skein/netlink';
 import { silentLogger } from '../../../base/index.ts';
 import { reaches } from '../../links/testing.ts';
-import type { TunnelSpec } from '../types.ts';
-import { tunnelNamespaceNames, Underlay } from './underlay.ts';
+import type { WireguardSpec } from '../types.ts';
+import { Underlay, wireguardNamespaceNames } from './underlay.ts';
 
-const [tunnelNamespaceName = ''] = tunnelNamespaceNames;
+const [tunnelNamespaceName = ''] = wireguardNamespaceNames;
 const outerAddress = '192.0.2.1';
 const node = (number: number) => ({
   publicKey: new Uint8Array(32).fill(number),
   address: `fd73::${number}`,
   endpoint: { address: `192.0.2.${number}`, port: 4789 },
 });
-const spec: TunnelSpec = {
+const spec: WireguardSpec = {
   privateKey: new Uint8Array(32).fill(9),
   address: 'fd73::9',
   port: 4789,
@@ -33,7 +33,7 @@ function testHost(t: TestContext): { host: NetworkNamespace; directory: string }
   const { index } = route.links.create({ kind: 'bridge', name: 'eth0', mtu: 1500, up: true });
   route.addresses.add({ index, address: outerAddress, prefixLength: 24 });
   t.after(() => {
-    for (const name of tunnelNamespaceNames) NetworkNamespace.delete(join(directory, name));
+    for (const name of wireguardNamespaceNames) NetworkNamespace.delete(join(directory, name));
     host[Symbol.dispose]();
     rmSync(directory, { recursive: true });
   });

@@ -19,14 +19,14 @@ import {
 import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
 import { ensureIpv6Address, linkAlias, NamespaceDirectory, plainAddress } from '../../links/index.ts';
 import { ManagedTable } from '../../nftables/index.ts';
-import type { TunnelEnd, TunnelSpec, TunnelState } from '../types.ts';
+import type { TunnelEnd, TunnelState, WireguardSpec } from '../types.ts';
 import { isInWireguard } from '../vxlan/ends.ts';
 import { linkMtu, smallestIpv6Mtu } from '../vxlan/underlay.ts';
 import { changesTo, hasSession } from './peers.ts';
 import { listenPorts, type SharedPort, sharedPortTable } from './shared-port.ts';
 
 /** Files of the namespaces. A new tunnel takes the first that is free. */
-export const tunnelNamespaceNames: readonly string[] = ['wireguard', 'wireguard-2', 'wireguard-3'];
+export const wireguardNamespaceNames: readonly string[] = ['wireguard', 'wireguard-2', 'wireguard-3'];
 const device = 'wg0';
 /** All addresses inside the tunnel are in this prefix. */
 const prefixLength = 48;
@@ -56,17 +56,17 @@ export class Underlay implements Disposable {
   readonly #directory: NamespaceDirectory;
   readonly #logger: Logger;
   readonly #sharedPort: ManagedTable<SharedPort>;
-  /** BOUNDED by `tunnelNamespaceNames`. */
+  /** BOUNDED by `wireguardNamespaceNames`. */
   #tunnels: Tunnel[];
-  #specs: readonly TunnelSpec[] = [];
+  #specs: readonly WireguardSpec[] = [];
 
   /** Continues to use the tunnels of an earlier daemon. */
   constructor(host: NetworkNamespace, namespaceDirectory: string, logger: Logger) {
     this.#host = host;
     this.#logger = logger;
     this.#sharedPort = ManagedTable.open(host, sharedPortTable);
-    this.#directory = new NamespaceDirectory(namespaceDirectory, (name) => tunnelNamespaceNames.includes(name));
-    this.#tunnels = tunnelNamespaceNames
+    this.#directory = new NamespaceDirectory(namespaceDirectory, (name) => wireguardNamespaceNames.includes(name));
+    this.#tunnels = wireguardNamespaceNames
       .filter((name) => this.#directory.has(name))
       .map((name) => {
         const namespace = this.#directory.open(name);
@@ -108,7 +108,7 @@ export class Underlay implements Disposable {
    * Creates the tunnels or changes their peers, and removes others.
    * @throws SkeinError FailedPrecondition if the kernel has no WireGuard, or another program uses the UDP port.
    */
-  apply(specs: readonly TunnelSpec[], { keepsOthers } = { keepsOthers: false }): void {
+  apply(specs: readonly WireguardSpec[], { keepsOthers } = { keepsOthers: false }): void {
     this.#specs = specs;
     const isWanted = ({ port }: Tunnel) => specs.some((spec) => port === undefined || port === spec.port);
     if (!keepsOthers) for (const tunnel of this.#tunnels.filter((each) => !isWanted(each))) this.#remove(tunnel);
@@ -142,7 +142,7 @@ export class Underlay implements Disposable {
     return this.#tunnels.find((each) => each.port === port) ?? this.#tunnels.find((each) => each.port === undefined);
   }
 
-  #reconcile(spec: TunnelSpec): void {
+  #reconcile(spec: WireguardSpec): void {
     const { privateKey, address, port, outerAddress, peers } = spec;
     const tunnel = this.#tunnelAt(port) ?? this.#add();
     tunnel.port = port;
@@ -162,7 +162,7 @@ export class Underlay implements Disposable {
   }
 
   /** The rules come first: peers would answer a packet from the port of the socket there. */
-  #listen({ port, sharesPort }: TunnelSpec, present: number, bind: (listenPort: number) => void): void {
+  #listen({ port, sharesPort }: WireguardSpec, present: number, bind: (listenPort: number) => void): void {
     const candidates = sharesPort ? [...listenPorts.filter((each) => each === present), ...listenPorts] : [port];
     for (const [attempt, listenPort] of candidates.entries()) {
       try {
@@ -177,7 +177,7 @@ export class Underlay implements Disposable {
   }
 
   #add(): Tunnel {
-    const name = tunnelNamespaceNames.find((free) => this.#tunnels.every((each) => each.name !== free));
+    const name = wireguardNamespaceNames.find((free) => this.#tunnels.every((each) => each.name !== free));
     if (name === undefined) throw new Error('this node has too many WireGuard tunnels');
     const tunnel = { name, namespace: this.#directory.ensure(name), port: undefined };
     this.#tunnels.push(tunnel);

@@ -20,7 +20,7 @@ import type { Store } from '../../store/types.ts';
 import { runningChange } from '../data-path/index.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';
 import { callerKey } from '../server/peer.ts';
-import { nodeWithKey, tunnelOffer } from '../wireguard.ts';
+import { nodeWithKey, wireguardOffer } from '../wireguard.ts';
 import { replaceNode } from './signer.ts';
 
 /** NodeCertificateStatus answers once the certificate is in one of these states. */
@@ -106,7 +106,7 @@ export class CertificateService {
         metadata,
         this.#store.view((tx) => tx.list('node')),
       );
-    const tunnel = cluster.wireguard ? tunnelOffer(metadata) : undefined;
+    const tunnel = cluster.wireguard ? wireguardOffer(metadata) : undefined;
     return this.#store.update((transaction) => {
       const known = tunnel && nodeWithKey(transaction, tunnel.publicKey);
       // A node repeats its request if the answer was lost.

@@ -10,7 +10,7 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { tunnelNodes } from '../wireguard.ts';
+import { wireguardNodes } from '../wireguard.ts';
 
 const defaultPort = 4789;
 
@@ -31,7 +31,7 @@ export function dataPathSettings(
 ): Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dataPathChange'> {
   const change = runningChange(cluster);
   const hasTunnels = cluster.wireguard || change?.from?.wireguard || change?.to?.wireguard;
-  return { tunnel: hasTunnels ? tunnelNodes(tx) : [], dataPath: currentPath(cluster), dataPathChange: change };
+  return { tunnel: hasTunnels ? wireguardNodes(tx) : [], dataPath: currentPath(cluster), dataPathChange: change };
 }
 
 /** `WireGuard on UDP 4789`. */

@@ -33,7 +33,7 @@ import {
   signNodeCertificate,
   workerRole,
 } from '../../identity/index.ts';
-import { tunnelMetadata } from '../wireguard.ts';
+import { wireguardMetadata } from '../wireguard.ts';
 import { startTestCluster, type TestCluster } from './testing/port.ts';
 
 type TestContext = Parameters<typeof startTestCluster>[0];
@@ -321,7 +321,7 @@ test('with WireGuard, a repeated request to join gets the same node, and no othe
     transaction.update('cluster', { ...stored, wireguard: true });
   });
   const client = createClient(NodeCA, connectAs(t, cluster).transport);
-  const headers = tunnelMetadata({ publicKey: Buffer.alloc(32, 7), address: '' });
+  const headers = wireguardMetadata({ publicKey: Buffer.alloc(32, 7), address: '' });
   const request = (csr: string) =>
     client.issueNodeCertificate({ token: cluster.workerToken, csr: Buffer.from(csr) }, { headers });
   const { nodeId } = await request('one');
