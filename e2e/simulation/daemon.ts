@@ -79,7 +79,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
       isRestarting: () => isRestarting,
     });
     const leave = (): Promise<void> => executor.leave();
-    return { executor, witness: cluster, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
+    return { executor, witness: cluster.view, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
   };
   const node = parts.use(
     await openSwarmNode({

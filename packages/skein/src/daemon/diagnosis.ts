@@ -2,7 +2,7 @@
 
 import type { Diagnosis } from '../api/index.ts';
 import { bpfRefusals, type Logger } from '../base/index.ts';
-import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../net/cluster/index.ts';
+import type { ClusterView, GossipAnnouncement, GossipReport } from '../net/cluster/index.ts';
 import {
   BackgroundDoctor,
   type ClusterFacts,
@@ -54,7 +54,7 @@ export interface DiagnosisParts extends Omit<FactSources, 'running' | 'node' | '
 
 interface Membership {
   readonly identity: Identity;
-  readonly network: ClusterNetwork;
+  readonly network: ClusterView;
 }
 
 export class DaemonDiagnosis implements Diagnosis, Disposable {
@@ -233,7 +233,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   }
 
   /** Undefined outside of a swarm. */
-  get network(): ClusterNetwork | undefined {
+  get network(): ClusterView | undefined {
     return this.#membership?.network;
   }
 

@@ -97,7 +97,7 @@ export async function openSwarm(
       placeChanged: (place) => leavePlace(forKeeper, place),
     });
     address = addresses.dataPath;
-    diagnosis.join({ identity, network: cluster });
+    diagnosis.join({ identity, network: cluster.view });
     const manages = (): boolean => identity.credentials.role === managerRole;
     // A manager hears from all nodes, and has to be quick from the moment at which it becomes the leader.
     const followRole = (): void => {
@@ -138,7 +138,7 @@ export async function openSwarm(
       await executor.leave();
       verdicts.forget();
     };
-    return { executor, witness: cluster, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
+    return { executor, witness: cluster.view, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
   };
 
   const swarm = parts.use(

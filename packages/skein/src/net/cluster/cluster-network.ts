@@ -1,18 +1,16 @@
 import { randomBytes } from 'node:crypto';
-import type { Socket } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
-import { type NetworkDB, type NetworkDBStats, type PeerInfo, parseAddress } from '@skein/gossip';
-import { dialTcpIn } from '@skein/netlink';
+import { type NetworkDB, parseAddress } from '@skein/gossip';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import { DataPathChange_Phase as Phase } from '../../base/swarmkit/gen/objects_pb.js';
 import type { LoadBalancer } from '../balancer/types.ts';
-import { isKeeperName } from '../discovery/index.ts';
 import type { Discovery } from '../discovery/types.ts';
 import type { ClusterAttachment, OverlayDriver } from '../overlay/types.ts';
 import { IngressEntrance } from '../sandbox/ingress-entrance.ts';
 import type { ContainerNamespaces } from '../sandbox/namespaces.ts';
 import type { NodeAttachment } from '../sandbox/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
+import { ClusterView } from './cluster-view.ts';
 import { DataPathPlan, type DataPathSettings, type Path, type WireguardKey } from './data-path.ts';
 import { DataPathProgress } from './data-path-progress.ts';
 import {
@@ -20,9 +18,9 @@ import {
   createGossip,
   type GossipAnnouncement,
   type GossipPlace,
-  gossipKeys,
   gossipPort,
 } from './gossip.ts';
+import { Gossips } from './gossips.ts';
 
 /** UDP port of VXLAN unless the cluster sets another (RFC 7348). */
 export const defaultDataPathPort = 4789;
@@ -30,16 +28,6 @@ export const defaultDataPathPort = 4789;
 /** A manager as the dispatcher lists it (swarmkit WeightedPeer). */
 export interface ManagerPeer {
   readonly peer?: { readonly nodeId: string; readonly addr: string } | undefined;
-}
-
-/** State and counters of this host's gossip, for diagnosis. */
-export interface GossipReport extends Pick<NetworkDBStats, 'drops' | 'localHealth' | 'entries'> {
-  readonly nodeName: string;
-  readonly peers: readonly PeerInfo[];
-  /** IDs of the networks that this host is on. */
-  readonly networks: readonly string[];
-  /** Table events received since the start, by network. */
-  readonly tableEvents: Readonly<Record<string, number>>;
 }
 
 /** Where this node keeps its key for WireGuard. */
@@ -56,6 +44,7 @@ export interface WireguardKeyStore {
  */
 export class ClusterNetwork implements AsyncDisposable {
   readonly progress: DataPathProgress;
+  readonly view: ClusterView;
   readonly #nodeId: string;
   readonly #hostAddresses: ClusterAddresses;
   readonly #wireguardKeys: WireguardKeyStore;
@@ -65,12 +54,7 @@ export class ClusterNetwork implements AsyncDisposable {
   readonly #entrance: IngressEntrance;
   readonly #logger: Logger;
   readonly #announcement: GossipAnnouncement;
-  /** BOUNDED by the one manager of this host. */
-  readonly #lossListeners = new Set<() => void>();
-  /** By `gossipKey`. There is a second one while the gossip moves to another path. */
-  readonly #gossips = new Map<string, NetworkDB>();
-  /** The one that has this host's records. */
-  #gossip: NetworkDB | undefined;
+  readonly #gossips = new Gossips();
   /** The last one that the overlay driver applied completely. */
   #attachment: ClusterAttachment | undefined;
   #plan: DataPathPlan;
@@ -102,6 +86,7 @@ export class ClusterNetwork implements AsyncDisposable {
     this.#wireguardKeys = options.wireguardKeys;
     this.#plan = new DataPathPlan(options.nodeId, options.addresses, { tunnel: [] }, defaultDataPathPort);
     this.progress = new DataPathProgress(options.nodeId, options.addresses, options.logger);
+    this.view = new ClusterView(this.#gossips, () => this.#plan, options.overlay);
     this.#overlay = options.overlay;
     this.#discovery = options.discovery;
     this.#balancer = options.balancer;
@@ -109,83 +94,6 @@ export class ClusterNetwork implements AsyncDisposable {
     this.#announcement = options.announcement ?? {};
     this.#placeChanged = options.placeChanged ?? (() => undefined);
     this.#entrance = new IngressEntrance({ ...options, joined: (signal) => this.joined(signal) });
-  }
-
-  /** UDP port of VXLAN in this cluster. */
-  get dataPathPort(): number {
-    return this.#plan.paths.sending.port;
-  }
-
-  /** With WireGuard, gossip and VXLAN only use the address inside the tunnel. */
-  get addresses(): ClusterAddresses {
-    return this.#plan.addressesOn(this.#plan.paths.gossip);
-  }
-
-  /** @returns where hosts outside of the swarm reach a node. @param address as in gossip. */
-  outerAddress(address: string): string {
-    return this.#plan.endpointOf(address) ?? address;
-  }
-
-  /** @returns undefined before the first keys. */
-  report(): GossipReport | undefined {
-    const gossip = this.#gossip;
-    if (!gossip) return undefined;
-    const { tableEventsReceived: tableEvents, drops, localHealth, entries } = gossip.stats();
-    return {
-      nodeName: gossip.nodeName,
-      peers: gossip
-        .peers()
-        .filter(({ address }) => this.#isMember(address))
-        .map(asDaemon),
-      networks: gossip.networks(),
-      tableEvents,
-      drops,
-      localHealth,
-      entries,
-    };
-  }
-
-  /** @returns the records of a network in a table of gossip, with the names of the nodes that wrote them. */
-  records(table: string, networkId: string): Iterable<{ key: string; value: Uint8Array; owner: string }> {
-    return this.#gossip?.entries(table, networkId) ?? [];
-  }
-
-  /**
-   * Creates or deletes a record of this node in gossip, without telling the component that owns it. For labs.
-   * @returns the value before.
-   */
-  editRecord(table: string, networkId: string, key: string, value: Uint8Array | undefined): Uint8Array | undefined {
-    const before = this.#gossip?.getEntry(table, networkId, key);
-    if (value === undefined) this.#gossip?.deleteEntry(table, networkId, key);
-    else this.#gossip?.createEntry(table, networkId, key, value);
-    return before;
-  }
-
-  /** @returns whether the daemon on a host answers gossip over UDP. Never rejects. */
-  async answersPing(address: string): Promise<boolean> {
-    return (await this.#gossip?.answersPing(address)) ?? false;
-  }
-
-  /** @returns the hosts that gossip considers dead. */
-  lost(): readonly string[] {
-    return this.#gossip?.failedHosts() ?? [];
-  }
-
-  /** Calls `listener` when `lost` may have grown. @returns a function that ends the calls. */
-  onLost(listener: () => void): () => void {
-    this.#lossListeners.add(listener);
-    return () => void this.#lossListeners.delete(listener);
-  }
-
-  /** Connects to the gossip port of another node, also if WireGuard leads there. @param address as in gossip. */
-  dial(address: string): Socket {
-    const underlay = this.#overlay.underlayOf(this.#plan.endOn(this.#plan.paths.gossip));
-    return dialTcpIn(underlay, { address, port: gossipPort });
-  }
-
-  /** @returns whether the host answers a connection, even if it refuses it. Never rejects. */
-  async answers(address: string): Promise<boolean> {
-    return (await this.#gossip?.hostAnswers(address)) ?? false;
   }
 
   /** Resolves once the host has joined the gossip. @throws SkeinError Unavailable if `signal` aborts earlier. */
@@ -219,7 +127,7 @@ export class ClusterNetwork implements AsyncDisposable {
     const before = this.#managerHosts();
     this.#managers = managers;
     const hosts = this.#managerHosts();
-    const isConnected = this.#gossip
+    const isConnected = this.#gossips.current
       ?.peers()
       .some(({ address, state }) => state === 'alive' && hosts.includes(parseAddress(address, gossipPort).host));
     const hasChanged = hosts.join() !== before.join();
@@ -242,11 +150,11 @@ export class ClusterNetwork implements AsyncDisposable {
       this.progress.wireguardKey = key?.publicKey;
       const tunnels = plan.tunnels(key);
       // A running gossip and its networks leave the other tunnels first.
-      await this.#overlay.setWireguard(tunnels, { keepsOthers: this.#gossip !== undefined });
-      if (this.#gossip) await this.#enter(plan);
+      await this.#overlay.setWireguard(tunnels, { keepsOthers: this.#gossips.current !== undefined });
+      if (this.#gossips.current) await this.#enter(plan);
       else this.#plan = plan;
       if (key === undefined && settings.dataPath) this.#wireguardKeys.retire();
-      if (this.#gossip) await this.#finish(plan);
+      if (this.#gossips.current) await this.#finish(plan);
       this.#pathError = undefined;
     } catch (error) {
       this.#pathError = error;
@@ -263,9 +171,8 @@ export class ClusterNetwork implements AsyncDisposable {
     await this.#overlay.setEncryptionKeys(keysFor('networking:ipsec', keys));
     if (times === this.#keyTimes) return;
     this.#keys = keys;
-    const { keys: all, primary } = gossipKeys(keys);
-    for (const gossip of this.#gossips.values()) gossip.setKeys(all, primary);
-    if (!this.#gossip) await this.#start();
+    this.#gossips.setKeys(keys);
+    if (!this.#gossips.current) await this.#start();
     this.#keyTimes = times;
     this.#tellPlace();
   }
@@ -274,7 +181,7 @@ export class ClusterNetwork implements AsyncDisposable {
   async leave(): Promise<void> {
     this.#placeChanged(undefined);
     await this.#entrance.remove();
-    const gossip = this.#gossip;
+    const gossip = this.#gossips.current;
     await using _gossips = this.#takeGossips();
     this.#keyTimes = '';
     this.#joined = Promise.withResolvers<void>();
@@ -292,7 +199,7 @@ export class ClusterNetwork implements AsyncDisposable {
   async announceRestart(): Promise<void> {
     this.#isRestarting = true;
     this.#tellPlace();
-    await this.#gossip?.announceRestart();
+    await this.#gossips.current?.announceRestart();
   }
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
@@ -303,11 +210,9 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Ends this host's part in the gossips and in a proof. The caller closes them. */
   #takeGossips(): AsyncDisposableStack {
-    const gossips = new AsyncDisposableStack();
-    for (const gossip of this.#gossips.values()) gossips.use(gossip);
+    const gossips = this.#gossips.take();
     gossips.use(this.progress);
-    this.#gossips.clear();
-    [this.#gossip, this.#attachment] = [undefined, undefined];
+    this.#attachment = undefined;
     return gossips;
   }
 
@@ -325,15 +230,15 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 
   #tellPlace(): void {
-    if (this.#gossip) this.#placeChanged(this.#place());
+    if (this.#gossips.current) this.#placeChanged(this.#place());
   }
 
   async #start(): Promise<void> {
     const plan = this.#plan;
     try {
-      this.#gossip = await this.#gossipOn(plan, plan.paths.gossip);
+      this.#gossips.current = await this.#gossipOn(plan, plan.paths.gossip);
       await this.#bootstrap();
-      await this.#join(plan, this.#gossip);
+      await this.#join(plan, this.#gossips.current);
       this.#joined.resolve();
     } catch (error) {
       await this.#takeGossips().disposeAsync();
@@ -352,10 +257,10 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Moves the networks and the records to the plan's paths. @throws SkeinError FailedPrecondition if some cannot move. */
   async #enter(plan: DataPathPlan): Promise<void> {
-    const former = this.#gossip;
+    const former = this.#gossips.current;
     const gossip = await this.#gossipOn(plan, plan.paths.gossip);
     const hasMoved = !isDeepStrictEqual(plan.ends, this.#plan.ends);
-    [this.#plan, this.#gossip] = [plan, gossip];
+    [this.#plan, this.#gossips.current] = [plan, gossip];
     const failures = await this.#join(plan, gossip);
     this.#tellPlace();
     if (gossip !== former) void this.#bootstrap();
@@ -365,18 +270,13 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Closes what the plan does not need, and tells the managers. */
   async #finish(plan: DataPathPlan): Promise<void> {
-    const needed = new Set(plan.open.map(gossipKey));
-    for (const [key, gossip] of this.#gossips) {
-      if (needed.has(key)) continue;
-      this.#gossips.delete(key);
-      await gossip[Symbol.asyncDispose]();
-    }
+    await this.#gossips.closeAllBut(plan.open);
     await this.#overlay.setWireguard(plan.tunnels(plan.needsKey ? this.#wireguardKeys.ensure() : undefined));
     for (const path of plan.open) await this.#gossipOn(plan, path);
     const { candidate: path } = plan.paths;
     if (path === undefined) return this.progress.tell(plan.change);
-    const gossip = this.#gossips.get(gossipKey(path));
-    const moved = gossip === this.#gossip ? undefined : gossip;
+    const gossip = this.#gossips.on(path);
+    const moved = gossip === this.#gossips.current ? undefined : gossip;
     await this.progress.prove({ nodeId: this.#nodeId, plan, path, overlay: this.#overlay, gossip: moved });
   }
 
@@ -395,30 +295,15 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** @returns the gossip on a path, which it starts if there is none. */
   async #gossipOn(plan: DataPathPlan, path: Path): Promise<NetworkDB> {
-    const known = this.#gossips.get(gossipKey(path));
+    const known = this.#gossips.on(path);
     if (known !== undefined) return known;
-    await using starting = new AsyncDisposableStack();
-    const gossip = starting.use(
-      createGossip(this.#place(plan, path), {
-        ...this.#announcement,
-        nodeName: randomBytes(6).toString('hex'),
-        underlay: this.#overlay.underlayOf(plan.endOn(path)),
-        logger: this.#logger,
-      }),
-    );
-    gossip.onPeerLost(() => {
-      for (const listener of this.#lossListeners) listener();
+    const gossip = createGossip(this.#place(plan, path), {
+      ...this.#announcement,
+      nodeName: randomBytes(6).toString('hex'),
+      underlay: this.#overlay.underlayOf(plan.endOn(path)),
+      logger: this.#logger,
     });
-    await gossip.start();
-    starting.move();
-    this.#gossips.set(gossipKey(path), gossip);
-    return gossip;
-  }
-
-  /** A node that was removed is cut off from the tunnel, and cannot tell the gossip that it leaves. */
-  #isMember(address: string): boolean {
-    const plan = this.#plan;
-    return !plan.paths.gossip.wireguard || plan.endpointOf(parseAddress(address, gossipPort).host) !== undefined;
+    return await this.#gossips.start(path, gossip);
   }
 
   /** Leaves out this host, and a manager that is not in the tunnel yet. */
@@ -431,22 +316,15 @@ export class ClusterNetwork implements AsyncDisposable {
 
   async #bootstrap(): Promise<void> {
     const managers = this.#managerHosts();
-    if (!this.#gossip || managers.length === 0) return;
+    if (!this.#gossips.current || managers.length === 0) return;
     try {
-      await this.#gossip.bootstrap(managers);
+      await this.#gossips.current.bootstrap(managers);
     } catch (error) {
       // Gossip keeps trying on its own. The log tells the user why there are no peers yet.
       this.#logger.warn({ err: error, managers }, 'no manager answers gossip yet; retrying');
     }
   }
 }
-
-/** Outside of WireGuard, the gossip has a port of its own, and so does not depend on the path's. */
-const gossipKey = ({ wireguard, port }: Path): string => (wireguard ? `wireguard ${port}` : 'host');
-
-/** A keeper gossips, but answers no questions. For diagnosis, its host's daemon has failed. */
-const asDaemon = (peer: PeerInfo): PeerInfo =>
-  isKeeperName(peer.name) && peer.state !== 'left' ? { ...peer, state: 'failed' } : peer;
 
 function hostOf(address: string): string {
   return address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');

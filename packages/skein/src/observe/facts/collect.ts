@@ -4,7 +4,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 import type { BalancerReport, LoadBalancer } from '../../net/balancer/types.ts';
-import { type ClusterNetwork, defaultDataPathPort } from '../../net/cluster/index.ts';
+import { type ClusterView, defaultDataPathPort } from '../../net/cluster/index.ts';
 import type { Discovery } from '../../net/discovery/types.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import type { TableRepair } from '../../net/nftables/index.ts';
@@ -57,7 +57,7 @@ export interface FactSources {
   readonly nodes: () => readonly QueriedNode[];
   /** Undefined while the host is in no swarm. */
   readonly cluster: () =>
-    | { readonly network: ClusterNetwork; readonly identity: Pick<NodeIdentity, 'credentials'> }
+    | { readonly network: ClusterView; readonly identity: Pick<NodeIdentity, 'credentials'> }
     | undefined;
 }
 

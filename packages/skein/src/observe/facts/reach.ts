@@ -1,7 +1,7 @@
 /** Tries to reach other nodes on the gossip port, and managers on theirs. */
 import { connect, type Socket } from 'node:net';
 import { parseAddress } from '@skein/gossip';
-import type { ClusterNetwork } from '../../net/cluster/index.ts';
+import type { ClusterView } from '../../net/cluster/index.ts';
 import type { SwarmStatus } from '../../swarm/node/types.ts';
 import type { HostFacts, ReachFacts } from '../doctor/facts.ts';
 
@@ -9,7 +9,7 @@ const timeoutMs = 1_200;
 const managerPort = 2377;
 
 export function reach(
-  cluster: Pick<ClusterNetwork, 'answersPing' | 'dial'>,
+  cluster: Pick<ClusterView, 'answersPing' | 'dial'>,
   addresses: readonly string[],
 ): Promise<ReachFacts[]> {
   return Promise.all(

@@ -1,7 +1,7 @@
 /** The records of a network in gossip, and a digest to compare them between hosts. */
 import { createHash } from 'node:crypto';
 import { peerAddressesOf, peerTable } from '../../net/balancer/index.ts';
-import type { ClusterNetwork } from '../../net/cluster/index.ts';
+import type { ClusterView } from '../../net/cluster/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import type { LocalNetwork } from '../../net/overlay/types.ts';
@@ -14,7 +14,7 @@ const hashLength = 16;
  * @returns all records of a network, in a fixed order. Without those of hosts that are down: a host that joined later never got
  * them.
  */
-export function recordsOf(cluster: Pick<ClusterNetwork, 'records' | 'report'>, networkId: string): NetworkRecord[] {
+export function recordsOf(cluster: Pick<ClusterView, 'records' | 'report'>, networkId: string): NetworkRecord[] {
   const { nodeName, peers = [] } = cluster.report() ?? {};
   const living = new Set([
     nodeName,
@@ -42,7 +42,7 @@ function described(table: string, value: Uint8Array): { name: string; address: s
 
 /** Compares what this host announces with its endpoints. */
 export function announcedOf(
-  cluster: Pick<ClusterNetwork, 'records' | 'report'>,
+  cluster: Pick<ClusterView, 'records' | 'report'>,
   { network, endpoints, loadBalancer }: LocalNetwork,
   containers: readonly ContainerReport[],
 ): NonNullable<NetworkFacts['announced']> {

@@ -8,7 +8,7 @@
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { hasCode, NetworkNamespace, RouteSocket } from '@skein/netlink';
-import type { ClusterNetwork } from '../../net/cluster/index.ts';
+import type { ClusterView } from '../../net/cluster/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { loadBalancerNamespaceName, plainAddress } from '../../net/links/index.ts';
 import { decodePeer, peerTable, usesEsp } from '../../net/overlay/index.ts';
@@ -44,7 +44,7 @@ export interface TunnelSources {
 
 export async function probeTunnels(
   { overlay, namespaceDirectory, node }: TunnelSources,
-  cluster: Pick<ClusterNetwork, 'records'>,
+  cluster: Pick<ClusterView, 'records'>,
   containers: readonly ContainerReport[],
 ): Promise<TunnelFacts[]> {
   const reached = new Set<string>();
@@ -93,7 +93,7 @@ function entranceOf(overlay: OverlayDriver): Source | undefined {
 }
 
 /** @returns the other hosts on the network. Addresses without a name come first: load balancers have none. */
-function hostsOn({ network }: LocalNetwork, cluster: Pick<ClusterNetwork, 'records'>): Host[] {
+function hostsOn({ network }: LocalNetwork, cluster: Pick<ClusterView, 'records'>): Host[] {
   const named = new Set(
     [...cluster.records(endpointTable, network.id)].map(({ value }) => decodeRecord(value)?.endpointIp),
   );
