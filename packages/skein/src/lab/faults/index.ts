@@ -6,6 +6,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import * as z from 'zod';
 import { SkeinError } from '../../base/errors.ts';
 import type { Lab } from '../lab.ts';
 import { callHost } from './api.ts';
@@ -23,11 +24,8 @@ export const faults: readonly Fault[] = [...serviceFaults, ...tableFaults, ...ru
 );
 
 /** A fault that is in place. */
-interface Injected {
-  readonly from: string;
-  readonly to: string;
-  readonly saved?: unknown;
-}
+const injectedShape = z.object({ from: z.string(), to: z.string(), saved: z.unknown().optional() });
+type Injected = z.infer<typeof injectedShape>;
 
 export interface InjectedFault {
   readonly fault: Fault;
@@ -69,7 +67,7 @@ export async function injectFault(
 export async function removeFault(lab: Lab, name: string): Promise<void> {
   const fault = findFault(name);
   if (!existsSync(file(lab, name))) throw new SkeinError('NotFound', `the fault ${name} is not in place`);
-  const { saved, ...between } = JSON.parse(readFileSync(file(lab, name), 'utf8')) as Injected;
+  const { saved, ...between } = injectedShape.parse(JSON.parse(readFileSync(file(lab, name), 'utf8')));
   await fault.remove(await findWay(lab, between), saved);
   rmSync(file(lab, name));
   if (injected(lab).length === 0) await pauseRepairs(lab, false);

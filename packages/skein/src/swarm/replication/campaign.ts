@@ -6,10 +6,13 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import * as z from 'zod';
 
 /** etcd raft/raftpb/raft.proto: the fields of Message, and MsgTimeoutNow. */
 const field = { type: 1, to: 2, from: 3, term: 4 } as const;
 const timeoutNow = 14n;
+const versionShape = z.object({ etcdserver: z.string() });
+const membersShape = z.array(z.object({ id: z.bigint(), name: z.string().optional() }));
 
 /**
  * @param socket the member's peer socket.
@@ -24,7 +27,7 @@ export async function campaign(socket: string, nodeId: string, term: bigint, sig
   for (const name of ['type', 'to', 'from', 'term'] as const)
     message.tag(field[name], WireType.Varint).uint64(values[name]);
   const { body } = await call(socket, { method: 'GET', path: '/version', signal });
-  const { etcdserver: version } = JSON.parse(body) as { etcdserver: string };
+  const { etcdserver: version } = versionShape.parse(JSON.parse(body));
   const headers = {
     'x-etcd-cluster-id': members.clusterId,
     'x-server-version': version,
@@ -38,7 +41,7 @@ export async function campaign(socket: string, nodeId: string, term: bigint, sig
 function memberId(members: string, nodeId: string): bigint {
   const exact = (key: string, value: unknown, context?: { source?: string }) =>
     key === 'id' ? BigInt(context?.source ?? 0) : value;
-  const own = (JSON.parse(members, exact) as { id: bigint; name?: string }[]).find(({ name }) => name === nodeId);
+  const own = membersShape.parse(JSON.parse(members, exact)).find(({ name }) => name === nodeId);
   if (!own) throw new Error(`${nodeId} is not a member of its etcd`);
   return own.id;
 }

@@ -1,5 +1,6 @@
 /** How the store's content is written in etcd: `o/<table>/<id>` is an object, `n/<key>` a note, `head` describes the whole. */
 import { createHash } from 'node:crypto';
+import * as z from 'zod';
 import type { Sealer } from '../keys/index.ts';
 import type { Commit, Note, NoteChange, StoredChange, TableName } from '../store/index.ts';
 
@@ -27,6 +28,17 @@ export interface Head {
   readonly managers: readonly string[];
 }
 
+const anyHeadShape = z.looseObject({ format: z.unknown() });
+const headShape: z.ZodType<Head> = z.looseObject({
+  format: z.literal(1),
+  epoch: z.number(),
+  leader: z.string(),
+  version: z.string(),
+  digest: z.string(),
+  serial: z.number(),
+  managers: z.array(z.string()),
+});
+
 /** Objects and notes that changed together. */
 export interface Changes {
   readonly changes: readonly StoredChange[];
@@ -43,10 +55,10 @@ export const encodeHead = (head: Head): KeyChange => ({ key: headKey, value: Buf
 
 /** @throws Error if this version of Skein does not know the format. */
 export function decodeHead(value: Uint8Array): Head {
-  const head = JSON.parse(Buffer.from(value).toString()) as Head;
+  const head = anyHeadShape.parse(JSON.parse(Buffer.from(value).toString()));
   if (head.format !== 1)
     throw new Error(`the managers' common store has format ${head.format}, but this program supports format 1`);
-  return head;
+  return headShape.parse(head);
 }
 
 export function encodeChanges({ changes, notes }: Changes, sealer: Sealer): KeyChange[] {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposableSync } from 'node:fs';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { duplexPair, Readable } from 'node:stream';
@@ -280,4 +280,16 @@ test('an archive keeps the same, and a bad one leaves no volume', async () => {
     ['data'],
   );
   assert.equal(nodes.sh('b', 'ls -A ../..'), 'data\n');
+});
+
+test('a copy whose record is damaged is installed only after another round', async () => {
+  using nodes = await twoNodes();
+  await nodes.copy(true);
+  for (const damaged of ['', '{"now":', '{}']) {
+    writeFileSync(join(nodes.b.arrivals.path('m1', 'data'), 'complete'), damaged);
+    await assert.rejects(nodes.install(), { code: 'FailedPrecondition', message: /volume data is incomplete/ });
+  }
+  await nodes.copy(true);
+  await nodes.install();
+  assert.deepEqual((await nodes.b.inspect('data')).Labels, { team: 'shop' });
 });

@@ -1,9 +1,8 @@
 /** Carries out the managers' orders about volumes, and lets the target of a move read its source. */
-import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isSameIdentity } from '../../base/containers/volume-identity.ts';
 import { ifCode, KeyedQueue, Limit, loadExisting, newHexId, SkeinError } from '../../base/index.ts';
-import { removeDurably, writeDurably } from '../../base/state/index.ts';
+import { DamagedState, json, readStored, removeDurably, writeDurably } from '../../base/state/index.ts';
 import { transientArrival, userFiles } from '../../runtime/container/index.ts';
 import {
   type Caller,
@@ -24,7 +23,7 @@ import { arrivedAs, checkSource, wasMovedAway } from '../../swarm/spec/index.ts'
 import { taskLabel } from '../executor/index.ts';
 import { adoptAll } from './adoption.ts';
 import { pack, unpack } from './archive.ts';
-import { hasChangedSince, type Offer, sendChanges, sendDirectories } from './changes.ts';
+import { hasChangedSince, type Offer, offerShape, sendChanges, sendDirectories } from './changes.ts';
 import { runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
 import { pull, serveRsync } from './rsync.ts';
 
@@ -45,6 +44,19 @@ export function serveVolumes(options: VolumeServerOptions): void {
   const server = new VolumeServer(options);
   options.queries.serve(volumesChannel, (request, caller, channel) => server.obey(request, caller, channel));
   options.queries.serve(pullChannel, (request, caller, channel) => server.give(request, caller, channel));
+}
+
+/** @throws SkeinError FailedPrecondition if the file is missing or damaged. The leader then orders another copy. */
+function readOffer(path: string, volume: string): Offer {
+  let cause: unknown;
+  try {
+    const offer = readStored(path, json(offerShape), 'copy the volume again');
+    if (offer) return offer;
+  } catch (error) {
+    if (!(error instanceof DamagedState)) throw error;
+    cause = error;
+  }
+  throw new SkeinError('FailedPrecondition', `the copy of volume ${volume} is incomplete`, { cause });
 }
 
 class VolumeServer {
@@ -215,8 +227,7 @@ class VolumeServer {
     for (const name of volumes) {
       if (await this.#volumes.hasArrived(move, name)) continue;
       const complete = join(this.#volumes.arrivals.path(move, name), completeFile);
-      if (!existsSync(complete)) throw new SkeinError('FailedPrecondition', `the copy of volume ${name} is incomplete`);
-      const { labels, createdAt, identity: source } = JSON.parse(readFileSync(complete, 'utf8')) as Offer;
+      const { labels, createdAt, identity: source } = readOffer(complete, name);
       const identity = arrivedAs(source, generation);
       await this.#volumes.install(move, name, { labels, createdAt, identity }, async () => {
         const replaces = await this.#requireRoom(name, replace.includes(name));

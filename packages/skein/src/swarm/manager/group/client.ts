@@ -1,6 +1,7 @@
 /** The calls with which a manager joins and leaves. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient } from '@connectrpc/connect';
+import * as z from 'zod';
 import { RpcError, retryMs } from '../../../base/index.ts';
 import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
 import { connectManager, managerRole, type NodeIdentity } from '../../identity/index.ts';
@@ -8,6 +9,8 @@ import type { Invitation } from '../../replication/index.ts';
 
 /** Errors that another attempt may overcome: another manager is joining, or nobody leads for a moment. */
 const temporary = ['Unavailable', 'Aborted', 'Unknown', 'Canceled', 'DeadlineExceeded'];
+
+const invitationShape = z.object({ incarnation: z.number(), managers: z.array(z.string()) });
 
 export interface GroupCall {
   readonly identity: NodeIdentity;
@@ -39,7 +42,7 @@ export async function requestInvitation(call: GroupCall, advertise: string): Pro
       const join = (client: Client<typeof Managers>) => client.join({ address: advertise }, { signal: call.signal });
       const { invitation, managers, dataKeys, unlockKey } = await ask(call, address, join);
       const lock = unlockKey.length > 0 ? unlockKey : undefined;
-      return { invitation: JSON.parse(invitation) as Invitation, managers, dataKeys, unlockKey: lock };
+      return { invitation: invitationShape.parse(JSON.parse(invitation)), managers, dataKeys, unlockKey: lock };
     } catch (error) {
       if (call.signal.aborted) break;
       failure = error;
