@@ -13,9 +13,13 @@ import type { World } from './world.ts';
 
 const rule = 'a backup can be restored';
 
-/** The backup does not know where the plugin's volume is mounted now, so the user stops its containers. */
-function stopPluginUsers(world: World): string | false {
-  for (const container of world.running('ledger')) container.kernel.exit(container, 143);
+/** The backup does not know where the plugin's volume is mounted now, so the user removes its containers. */
+function removePluginUsers(world: World): string | false {
+  for (const { kernel } of world.hosts)
+    for (const container of kernel.containers.values().filter(({ service }) => service === 'ledger')) {
+      kernel.exit(container, 143);
+      for (const known of [kernel.containers, kernel.pluginHolders]) known.delete(container.id);
+    }
   return world.hosts.some(({ kernel }) => kernel.pluginHolders.size > 0) && "the plugin's volume stays mounted";
 }
 
@@ -36,7 +40,7 @@ export async function restoreBackup(world: World, user: Commands, change: () => 
   using troubles = new DisposableStack();
   for (const each of world.hosts) troubles.use(each.trouble('host'));
   await user.insist(() => user.attempt(`${host.name} leaves`, () => host.call((node) => node.leave(true))));
-  world.check(rule, await world.until(() => stopPluginUsers(world), 120_000));
+  world.check(rule, await world.until(() => removePluginUsers(world), 120_000));
   world.history.note(`${host.name} goes back to the backup`);
   host.kill(world.dice.span(1_000, 30_000));
   as(undefined, () => {
