@@ -12,7 +12,7 @@ recipe=$(cat "$0" "$here/ram-disk.sh" "$control" | sha256sum)
 if [ "$(cat "$system/made-by" 2>/dev/null)" = "$recipe" ]; then exit; fi
 
 dependencies=$(sed -n '/^Depends: /{s///; s/ *[|(][^,]*//g; s/,//g; p}' "$control")
-essential="base-files base-passwd coreutils dash diffutils dpkg findutils grep hostname libc-bin mount sed tar util-linux"
+essential="base-files base-passwd bash coreutils dash diffutils dpkg findutils grep hostname libc-bin mount sed tar util-linux"
 kernel=
 case $release in */*) kernel=$(sh "$archive" kernel "$release") ;; esac
 # shellcheck disable=SC2086 # lists of package names
