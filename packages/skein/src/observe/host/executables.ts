@@ -11,6 +11,7 @@ import type { HostProblem } from './types.ts';
 
 /** By name: Debian's package, and what needs the program if tasks do not. */
 const ownPrograms: Readonly<Record<string, readonly [string, string?]>> = {
+  bash: ['bash'],
   mount: ['mount'],
   umount: ['mount'],
   tar: ['tar', 'docker cp, export and build'],
