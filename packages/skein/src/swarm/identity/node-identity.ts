@@ -92,6 +92,8 @@ export class NodeIdentity implements Disposable {
   readonly #writes = new SerialQueue("this node's identity");
   #timer: Timer | undefined;
   #renewing: Promise<void> | undefined;
+  /** A renewal was requested after the last one had begun. That one's certificate may come from the former root. */
+  #isRequested = false;
   readonly #backoff = new Backoff(renewalPace);
   /** Chooses the point in `renewalWindow`. */
   #random = Math.random();
@@ -183,6 +185,7 @@ export class NodeIdentity implements Disposable {
 
   /** Renews soon, after a role change or on ROTATE. Failed attempts are repeated with backoff. */
   requestRenewal(): void {
+    this.#isRequested = true;
     if (this.#renewing === undefined) this.#schedule(forcedRenewalPauseMs);
   }
 
@@ -275,6 +278,7 @@ export class NodeIdentity implements Disposable {
 
   async #renewScheduled(): Promise<void> {
     const { clock, logger } = this.#context;
+    this.#isRequested = false;
     const timeout = new AbortController();
     const timer = clock.setTimeout(
       () => timeout.abort(new SkeinError('DeadlineExceeded', 'renewal timed out')),
@@ -287,6 +291,7 @@ export class NodeIdentity implements Disposable {
       logger.info({ notAfter: new Date(this.#credentials.notAfter) }, 'node certificate renewed');
       const hasRole = this.#expectedRole === undefined || this.#expectedRole === this.#credentials.role;
       if (!hasRole) this.#schedule(retryMs.steady);
+      else if (this.#isRequested) this.#schedule(forcedRenewalPauseMs);
       else if (this.#regularDelay() > 0) this.#awaitDue();
       else this.#after(stillDuePauseMs, () => this.#awaitDue());
     } catch (error) {
