@@ -55,7 +55,8 @@ test('it runs only while there are containers, and outlives the daemon and its o
   assert.equal(await host.found(), '10.0.1.3');
   first.discovery.publish(endpoint(4));
   await first.stop();
-  assert.equal(await host.found(), '10.0.1.3,10.0.1.4');
+  // The daemon does not wait for its last change, so a query can overtake it.
+  await untilFound(host.found, '10.0.1.3,10.0.1.4');
 
   const snapshotted = host.pidOf();
   await sleep(200);
