@@ -91,7 +91,7 @@ const randomStory: Story = async (world, user) => {
 };
 
 /** After other commands, a restore needs further steps of the user, such as a new join. */
-export async function changeServices({ dice }: World, { all }: Commands): Promise<void> {
+async function changeServices({ dice }: World, { all }: Commands): Promise<void> {
   for (let left = dice.between(1, 4); left > 0; left--) {
     await dice.pick([all.update, all.scale, all.drain, all['restart the database']])?.();
     await sleep(dice.span(100, 20_000));
@@ -124,7 +124,9 @@ export async function play(world: World, plan: Plan): Promise<void> {
   world.check(rule, await world.until(() => !hasEnded && 'a command does not end', settleMs));
   world.check(rule, await world.until(() => firstDifference(world), settleMs));
   if (plan.story === undefined && world.dice.chance(0.25)) {
+    const limit = setTimeout(() => world.check(rule, 'the restore does not end'), 2 * settleMs);
     await restoreBackup(world, user, () => changeServices(world, user));
+    clearTimeout(limit);
     world.check(rule, await world.until(() => firstDifference(world), settleMs));
   }
   world.check(rule, !(await user.readConfigs()) && 'no manager answers');

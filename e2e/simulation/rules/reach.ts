@@ -33,7 +33,9 @@ export function reach(world: World): Rule {
   const awaitsDetection = (server: Container, addresses: readonly string[]): boolean =>
     addresses.length > 0 &&
     world.hostOf(server.kernel).troubledMs(detectionMs, 'away', 'restart') > 0 &&
-    addresses.every((address) => (hosts.get(address)?.troubledMs(detectionMs, 'host') ?? 0) > 0);
+    addresses
+      .map((address) => hosts.get(address)?.troubledMs(detectionMs, 'host') ?? 0)
+      .every((lostMs) => lostMs > 0 && lostMs <= detectionMs);
 
   function check(kernel?: Kernel): void {
     for (const [key, { client, server, virtualIp }] of pairs) {
