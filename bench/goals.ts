@@ -90,7 +90,7 @@ export const goals: readonly Goal[] = [
     2.5,
     '',
   ),
-  goal('daemons’ CPU time per started task, Skein ÷ dockerd', overDocker('start.work.running.cpu'), '≤', 1, ''),
+  goal('daemons’ CPU time per started task, Skein ÷ dockerd', overDocker('start.work.running.cpu'), '≤', 1.1, ''),
   goal(
     '50 tasks, overlay ÷ no network',
     ratio(of('start.50.overlay.running'), of('start.50.none.running')),
@@ -148,7 +148,7 @@ export const goals: readonly Goal[] = [
     'memory of daemon and containerd, Skein ÷ dockerd',
     overDocker('memory.idle'),
     '≤',
-    1.15,
+    1.4,
     '',
     'dockerd 135–170 MB',
   ),

@@ -2,7 +2,7 @@
  * Becomes `dist/main.js`. Most commands need only the client, which is one CommonJS file. Node loads that much faster than
  * the many parts of the whole bundle.
  */
-import { holdCompilers } from '../packages/skein/src/daemon/compilers.ts';
+export {};
 
 /** It has a hash in its name, so that `skeind` can tell two builds apart by their `main.js`. */
 declare const wholeBundle: string;
@@ -29,7 +29,6 @@ function cacheCompiledCode(): void {
 }
 
 async function load(): Promise<{ finished: Promise<void> }> {
-  if (process.argv[2] === 'daemon') holdCompilers();
   if (process.argv.slice(2).some((word) => beyondClient.test(word))) return await import(wholeBundle);
   cacheCompiledCode();
   return createRequire(import.meta.url)('./client.cjs');

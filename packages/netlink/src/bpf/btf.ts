@@ -33,7 +33,7 @@ interface Type {
   readonly elements: number;
 }
 
-/** A kernel has over 100,000 types, and a starting daemon has no compiler. So the searches are left to `indexOf`. */
+/** A kernel has over 100,000 types, so the searches are left to `indexOf`. */
 export class Btf {
   readonly #bytes: Buffer;
   readonly #strings: Buffer;

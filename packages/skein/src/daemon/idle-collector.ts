@@ -4,8 +4,9 @@
 import { getHeapStatistics } from 'node:v8';
 import { returnFreedMemory } from '@skein/netlink';
 import { collectGarbage } from '../base/host/garbage.ts';
-import { idleShare, usedCpuMs } from './cpu-time.ts';
 
+/** The daemon is idle while it uses less than this share of a processor. */
+const idleShare = 0.05;
 /** Interval of the check, in milliseconds. */
 const defaultIntervalMs = 10_000;
 /** Minimum growth of the heap since the last collection, in bytes. */
@@ -24,7 +25,10 @@ export interface ProcessReadings {
 }
 
 const thisProcess: ProcessReadings = {
-  cpuMs: usedCpuMs,
+  cpuMs: () => {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
+  },
   // process.memoryUsage() opens a file, and throws if no descriptor is left.
   heapBytes: () => getHeapStatistics().used_heap_size,
   collect: () => {

@@ -4,10 +4,8 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createAdjustableLogger, EventBus, explainFullDisks } from '../base/index.ts';
 import { layoutOf, lockDataRoot } from '../base/state/index.ts';
-import { releaseCompilers } from './compilers.ts';
 import { type ConfigurationSource, readSettings } from './configuration/index.ts';
 import { preferDaemon } from './cpu-share.ts';
-import { whenBusy } from './cpu-time.ts';
 import { DiskSettings, markIfNew } from './disk-settings.ts';
 import { dockerSocketPath } from './docker-socket.ts';
 import { IdleCollector } from './idle-collector.ts';
@@ -30,7 +28,6 @@ export async function openProcess(source: ConfigurationSource, parts: AsyncDispo
   const paths = pathsOf(settings);
   const { logger, setLevel } = createAdjustableLogger(logLevelOf(settings));
   const log = (component: string) => logger.child({ component });
-  parts.use(whenBusy(releaseCompilers));
   const reportReady = systemdNotifier(logger);
   const { socketPath } = listenAddresses(settings);
   protectDirectories(paths, socketPath);

@@ -16,7 +16,6 @@ import { Attachments, ContainerExecutor, parseGenericResource } from '../tasks/e
 import { ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
-import { releaseCompilers } from './compilers.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { dockerSocketPath, isLinked } from './docker-socket.ts';
 import { leavePlace, readHang } from './keeper/index.ts';
@@ -101,9 +100,7 @@ export async function openSwarm(
     const manages = (): boolean => identity.credentials.role === managerRole;
     // A manager hears from all nodes, and has to be quick from the moment at which it becomes the leader.
     const followRole = (): void => {
-      if (!manages()) return;
-      releaseCompilers();
-      collectAtSteadyGrowth();
+      if (manages()) collectAtSteadyGrowth();
     };
     followRole();
     identity.onChange(followRole);
