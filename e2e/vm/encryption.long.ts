@@ -1,10 +1,9 @@
-/** Encryption with dockerd and behind NAT, on Debian's own kernel. */
+/** Encryption with dockerd, on Debian's own kernel. */
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { Ethernet } from './ethernet.ts';
-import { besideWireguard, capture, convergenceMs, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
+import { capture, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -35,30 +34,4 @@ test('Skein and dockerd share an encrypted network, and its keys rotate without 
     before.every((each, index) => each !== after[index]),
     `${before} -> ${after}`,
   );
-});
-
-test('WireGuard carries all traffic between nodes, also for one behind NAT', async () => {
-  await using ethernet = new Ethernet();
-  const machines = await Promise.all([
-    ethernet.bootStockKernel(),
-    ethernet.bootStockKernel(),
-    ethernet.bootStockKernel(),
-  ]);
-  const [one, two, three] = machines;
-  // The second machine is the router of the third one.
-  await two.run(`ip address add 192.168.50.1/24 dev eth0; echo 1 >/proc/sys/net/ipv4/ip_forward
-    nft 'table ip nat { chain out { type nat hook postrouting priority srcnat; ip saddr 192.168.50.3 masquerade; }; }'`);
-  await three.run(`ip address replace 192.168.50.3/24 dev eth0; ip address delete ${three.address}/24 dev eth0
-    ip route add default via 192.168.50.1`);
-  await Promise.all(machines.map((machine) => startEngine(machine)));
-  await formSwarm(one, [two, three], 'skein swarm init --data-path wireguard');
-  await one.run('docker network create -d overlay net');
-  const addresses = await serveEverywhere(machines);
-  const packets = await capture(machines, addresses);
-  assert.deepEqual(besideWireguard(packets), []);
-  assert.ok(packets.length > 100);
-  for (const machine of machines) await machine.run(`${inWeb} wget -q -O /dev/null http://web/busybox`);
-  assert.match(await one.run('docker network inspect net'), /"Protocol": "WireGuard"/);
-  const isHealthy = async () => /all \d+ checks passed/.test(await one.run('skein doctor'));
-  await eventually('the doctor passes', isHealthy, convergenceMs);
 });

@@ -24,6 +24,7 @@ export class Machine implements AsyncDisposable {
   readonly #awaited = new Map<string, (exitCode: number) => void>();
   #console = '';
   #commands = 0;
+  #isEnding = false;
 
   /**
    * @param ethernet the network namespace with the machine's tap device.
@@ -39,6 +40,10 @@ export class Machine implements AsyncDisposable {
     this.#process.stdin.on('error', () => undefined);
     for (const output of [this.#process.stdout, this.#process.stderr])
       createInterface(output).on('line', (line) => this.#read(line.trim()));
+    // Otherwise a test would only see that the other machines miss this one.
+    this.#process.once('close', (code, signal) => {
+      if (!this.#isEnding) console.error(`${name} has stopped with ${signal ?? code}; its console:\n${this.#console}`);
+    });
     this.booted = this.nextBoot();
   }
 
@@ -90,6 +95,7 @@ export class Machine implements AsyncDisposable {
   }
 
   async kill(): Promise<void> {
+    this.#isEnding = true;
     const ended = once(this.#process, 'exit');
     this.#process.kill('SIGKILL');
     await ended;
@@ -97,6 +103,7 @@ export class Machine implements AsyncDisposable {
 
   /** Powers the machine off. */
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isEnding = true;
     if (this.#process.exitCode === null && this.#process.signalCode === null) {
       const ended = once(this.#process, 'exit');
       this.#process.stdin.end('off\n');
