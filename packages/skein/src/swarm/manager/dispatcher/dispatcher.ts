@@ -175,7 +175,7 @@ export class Dispatcher {
   service(): Partial<ServiceImpl<typeof DispatcherService>> {
     return {
       session: (request, context) => this.#session(request, context),
-      heartbeat: (request, { values }) => this.heartbeat(request, values),
+      heartbeat: (request, { values }) => this.#heartbeat(request, values),
       updateTaskStatus: (request, { values }) => this.#updateTaskStatus(callerOf(values).nodeId, request),
       updateVolumeStatus: ({ sessionId }, { values }) => {
         this.#checkRunning();
@@ -186,7 +186,7 @@ export class Dispatcher {
     };
   }
 
-  heartbeat(
+  #heartbeat(
     { sessionId, restarting, unfit, dataPath }: HeartbeatRequest,
     values: ContextValues,
   ): { period: Duration; patience?: Duration } {

@@ -16,7 +16,6 @@ import type { CallBudget, CallShare } from './call-budget.ts';
 import { refuse, webHeaders } from './grpc-headers.ts';
 import { MessageMeter } from './message-meter.ts';
 import { peerKey } from './peer.ts';
-import type { ShortCall } from './short-call.ts';
 
 /** Largest accepted message (swarmkit manager: gRPC's default). */
 const readMaxBytes = 4 * 1024 * 1024;
@@ -46,8 +45,6 @@ const endedByClient = new ConnectError('call ended by the client', Code.Canceled
 export interface GrpcCallsOptions {
   readonly interceptors: Interceptor[];
   readonly routes: (router: ConnectRouter) => void;
-  /** A cheaper way to answer one of the routes. */
-  readonly short?: ShortCall;
   readonly logger: Logger;
 }
 
@@ -70,12 +67,10 @@ export interface Caller {
 export class GrpcCalls implements CallHandler {
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, UniversalHandler>;
-  readonly #short: ShortCall | undefined;
   /** When the last call of each queue starts, with the number of started calls. BOUNDED by the call limits. */
   readonly #lastTurns = { sessions: Promise.resolve(0), streams: Promise.resolve(0) };
 
-  constructor({ interceptors, routes, short, logger }: GrpcCallsOptions) {
-    this.#short = short;
+  constructor({ interceptors, routes, logger }: GrpcCallsOptions) {
     this.#logger = logger;
     const router = createConnectRouter({ interceptors, grpcWeb: false, connect: false, readMaxBytes });
     routes(router);
@@ -95,10 +90,6 @@ export class GrpcCalls implements CallHandler {
     const path = headers[':path'] ?? '';
     const handler = this.#handlers.get(path);
     if (handler === undefined) return refuse(stream, Code.Unimplemented, 'unknown service or method');
-    const isShort = path === this.#short?.path && share.waitMs === 0;
-    if (isShort && (await this.#short?.answer(stream, headers, contextValues()))) return;
-    // The client may have left while the short call waited for its request.
-    if (stream.destroyed) return;
     const ended = new AbortController();
     stream.once('close', () => ended.abort(endedByClient));
     if (share.waitMs > 0) await sleep(share.waitMs, undefined, { signal: ended.signal });

@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Code } from '@connectrpc/connect';
 
-export const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
+const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
 
 export const grpcStatus = (code: Code, message: string): Record<string, string> => ({
   'grpc-status': String(code),

@@ -18,7 +18,6 @@ import { GrpcCalls } from './grpc-calls.ts';
 import type { RefusalLog } from './refusal-log.ts';
 import { resourceAllocator } from './resource-allocator.ts';
 import { settledAnswers } from './settled.ts';
-import { shortCall } from './short-call.ts';
 
 export interface LeaderServicesOptions {
   /**
@@ -63,7 +62,6 @@ export class LeaderServices implements AsyncDisposable {
     this.calls = new GrpcCalls({
       logger,
       interceptors,
-      short: shortCall(DispatcherService.method.heartbeat, (...call) => dispatcher.heartbeat(...call), interceptors),
       routes: (router) => {
         router
           .service(NodeCA, certificates.nodeCa(), small)

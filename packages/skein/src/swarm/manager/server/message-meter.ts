@@ -1,6 +1,6 @@
 /** Each gRPC message begins with one byte of flags and four of length (gRPC over HTTP/2, "Length-Prefixed-Message"). */
-export const prefixBytes = 5;
-export const lengthAt = 1;
+const prefixBytes = 5;
+const lengthAt = 1;
 
 /** Follows the boundaries of gRPC messages in a stream of bytes. */
 export class MessageMeter {
