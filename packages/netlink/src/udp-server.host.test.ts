@@ -57,3 +57,14 @@ test('a server that is closed during a burst sends nothing more, and fails nowhe
   client.close();
   assert.deepEqual([errors, got.filter((text) => text > '2')], [[], []]);
 });
+
+test('beginBurst answers the requests that wait behind the first', async () => {
+  const handlers = { answer: () => Buffer.from('alone'), beginBurst: () => () => Buffer.from('behind') };
+  using server = await UdpServer.listen(right, place, { ...handlers, onError: assert.ifError });
+  await using client = await udpClientIn(left, { ...place, port: server.port });
+  for (const request of 'abc') client.send(request);
+  const got: string[] = [];
+  for await (const [data] of on(client, 'message', { signal: AbortSignal.timeout(30_000) }))
+    if (got.push(String(data)) === 3) break;
+  assert.deepEqual(got.sort(), ['alone', 'behind', 'behind']);
+});

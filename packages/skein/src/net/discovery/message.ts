@@ -46,7 +46,6 @@ const pointerToQuestion = 0xc000 | headerSize;
 const pointerMask = 0xc0;
 /** Size of an answer without RDATA: name (a pointer), type, class, TTL, RDLENGTH. */
 const answerSize = 12;
-const addressSize = { A: 4, AAAA: 16 } as const;
 /**
  * Size of an OPT record without options: root name, type, class (payload size), TTL, RDLENGTH (RFC 6891 section 6.1.2).
  */
@@ -163,14 +162,6 @@ export function encodeReply(query: Query, reply: Reply, limit: number): Uint8Arr
   for (const { type, data } of kept) offset = writeAnswer(bytes, offset, type, reply.timeToLive, data);
   if (payloadSize !== undefined) writeOpt(bytes, offset);
   return bytes;
-}
-
-/** @returns the size of each record in an encoded reply, if it has all of them, and they are addresses of one family. */
-export function recordSize({ answers }: Reply, message: Uint8Array): number | undefined {
-  const type = answers[0]?.type ?? 'A';
-  const isTruncated = ((message[2] ?? 0) << 8) & flag.truncated;
-  if (isTruncated || type === 'PTR' || answers.some((answer) => answer.type !== type)) return undefined;
-  return answerSize + addressSize[type];
 }
 
 /** Encodes an error reply. It has no question, because that could not be read. */

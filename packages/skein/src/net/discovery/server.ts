@@ -15,7 +15,6 @@ import {
   truncate,
   udpLimit,
 } from './message.ts';
-import { ReadyAnswers } from './ready-answers.ts';
 import type { ServerPorts } from './redirect.ts';
 import { type Answer, serveConnection } from './tcp-connection.ts';
 import { maximumTcpMessageSize } from './tcp-messages.ts';
@@ -36,8 +35,6 @@ export const connectionSlots = (): FairSlots<DnsServer> => new FairSlots(maximum
 
 export interface DnsServerOptions {
   readonly handler: Handler;
-  /** Called in its place for a query that gets the same authoritative reply as one just before. */
-  readonly onRepeat?: () => void;
   /** Shared by all servers of the host. */
   readonly connectionSlots: FairSlots<DnsServer>;
   readonly logger: Logger;
@@ -72,7 +69,6 @@ export class DnsServer implements Disposable {
     const shared = { address: resolverAddress, reusePort: 'handover' } as const;
     const handlers = {
       answer: (message: Uint8Array) => answerMessage(options, message, 'udp'),
-      beginBurst: () => answerBurst(options),
       onError: (error: unknown) => options.logger.warn({ error: errorText(error) }, 'DNS socket failed'),
     };
     const udp = made.use(
@@ -107,24 +103,11 @@ export class DnsServer implements Disposable {
   }
 }
 
-function answerBurst(options: DnsServerOptions): (message: Buffer) => Answer | Promise<Answer> {
-  const ready = new ReadyAnswers();
-  return (message) => {
-    const known = ready.get(message);
-    if (known !== undefined) options.onRepeat?.();
-    return known ?? answerMessage(options, message, 'udp', (...reply) => ready.add(message, ...reply));
-  };
-}
-
-/**
- * @param keep gets a reply that needed no other server.
- * @returns undefined if the message gets no answer.
- */
+/** @returns undefined if the message gets no answer. */
 function answerMessage(
   { handler, logger }: DnsServerOptions,
   message: Uint8Array,
   transport: Transport,
-  keep?: (query: Query, reply: Reply, encoded: Uint8Array) => void,
 ): Answer | Promise<Answer> {
   let query: Query;
   try {
@@ -141,10 +124,7 @@ function answerMessage(
   };
   try {
     const outcome = handler(query, message, transport);
-    if (outcome instanceof Promise) return outcome.then(encode).catch(fail);
-    const encoded = encode(outcome);
-    if (outcome.type === 'reply') keep?.(query, outcome.reply, encoded);
-    return encoded;
+    return outcome instanceof Promise ? outcome.then(encode).catch(fail) : encode(outcome);
   } catch (error) {
     return fail(error);
   }

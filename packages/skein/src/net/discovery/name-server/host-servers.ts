@@ -94,7 +94,6 @@ export class HostServers implements NameServer, Disposable {
     const asker = { resolver, namespace };
     const server = await DnsServer.listen(namespace, wanted, {
       handler: (...query) => this.#handle(asker, ...query),
-      onRepeat: () => this.#history.count('own'),
       connectionSlots: this.#connectionSlots,
       logger: this.#options.logger,
     });
