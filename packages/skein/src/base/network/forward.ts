@@ -67,27 +67,12 @@ export function onEnd(connection: Duplex, listener: (isWhole: boolean) => void):
   else connection.once('end', () => listener(!connection.destroyed));
 }
 
-/** Begins to copy one direction. @returns a function that writes what it still holds. */
-type Copy = (from: Duplex, to: Duplex) => () => void;
-
-const pipe: Copy = (from, to) => {
-  from.on('data', notePassed).pipe(to, { end: false });
-  return () => {};
-};
-
 /** Copies in both directions until both have ended. A failure of either connection is passed on as a reset. */
-export async function joinConnections(one: Duplex, other: Duplex, copy = pipe): Promise<void> {
+export async function joinConnections(one: Duplex, other: Duplex): Promise<void> {
   const pass = async (from: Duplex, to: Duplex): Promise<void> => {
-    const flush = copy(from, to);
-    onEnd(from, (isWhole) => {
-      flush();
-      if (isWhole) to.end();
-      else breakOff(to);
-    });
-    await finished(from).catch(() => {
-      flush();
-      breakOff(to);
-    });
+    from.on('data', notePassed).pipe(to, { end: false });
+    onEnd(from, (isWhole) => (isWhole ? to.end() : breakOff(to)));
+    await finished(from).catch(() => breakOff(to));
   };
   await Promise.all([pass(one, other), pass(other, one)]);
 }

@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { SkeinError, silentLogger } from '../../base/index.ts';
@@ -10,7 +8,6 @@ import { startSwarm, type TestNode } from '../../swarm/rpc/testing.ts';
 import type { LocalTasks } from './local-tasks.ts';
 import { assignPackets, packetBlock } from './pcapng.ts';
 import { captureChannel, connectChannel, frames } from './protocol.ts';
-import { readAll } from './pump.ts';
 import { frameReader } from './relay.ts';
 import { serveReach } from './server.ts';
 
@@ -78,23 +75,4 @@ test("a connection's frames are read wherever they are cut", () => {
   };
   const payload = fc.oneof(fc.uint8Array({ maxLength: 3 }), fc.uint8Array({ minLength: 250, maxLength: 300 }));
   fc.assert(fc.property(fc.array(payload), fc.integer({ min: 1, max: 20 }), holds));
-});
-
-test('this version of Node lets a socket read into a reused buffer, also after bytes have arrived', async () => {
-  await using server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
-  const [socket] = await once(server, 'connection');
-  client.write('early');
-  await once(socket, 'readable');
-  const pieces: Buffer[] = [];
-  const texts: string[] = [];
-  readAll(socket, (bytes) => {
-    pieces.push(bytes);
-    texts.push(String(bytes));
-    setImmediate(() => (pieces.length < 3 ? client.write(`${pieces.length}`) : client.end()));
-  });
-  await once(socket, 'end');
-  assert.deepEqual(texts, ['early', '1', '2']);
-  assert.equal(pieces[1]?.buffer, pieces[2]?.buffer);
 });

@@ -2,6 +2,7 @@
 
 import type { Duplex } from 'node:stream';
 import { type EventBus, errorText, hasCode, Limit, SkeinError } from '../../base/index.ts';
+import { joinConnections } from '../../base/network/forward.ts';
 import type { SwarmNode } from '../../swarm/node/index.ts';
 import type { Channel, JsonValue, NodeChannels } from '../../swarm/rpc/index.ts';
 import { type ChosenTask, chooseTask, findTasks } from '../exec/index.ts';
@@ -10,7 +11,7 @@ import { compileFilter } from './filter.ts';
 import { type Carrier, Forward } from './forward.ts';
 import { connectTask, type LocalTasks } from './local-tasks.ts';
 import { captureChannel, connectChannel, frames } from './protocol.ts';
-import { relay, relayLocally } from './relay.ts';
+import { relay } from './relay.ts';
 
 export interface TaskReachOptions extends LocalTasks {
   readonly queries: Pick<NodeChannels, 'open'>;
@@ -106,7 +107,7 @@ export class TaskReach {
     // A channel to this node itself would only add copies.
     if (task.nodeId === this.#options.swarm.status().nodeId) {
       const socket = await connectTask(this.#options, task.taskId, port, signal);
-      return (client) => relayLocally(client, socket);
+      return (client) => joinConnections(client, socket);
     }
     const opened = await this.#open(task, connectChannel, { port }, signal);
     return async (client) => {
