@@ -28,7 +28,8 @@ test('a Debian 12 manager and a Debian 13 worker live with the package', async (
   for (const server of servers)
     log((await server.run('cat /etc/debian_version; uname -r; containerd --version')).trim().replaceAll('\n', ', '));
   try {
-    await liveOnServers(servers, files, log, { pauseMs: 3000, convergenceMs: 600_000, heartbeat: '30s' });
+    const pace = { pauseMs: 3000, convergenceMs: 600_000, heartbeat: '30s', downgrades: false };
+    await liveOnServers(servers, files, log, pace);
   } catch (error) {
     // The disks are gone after the test.
     const logs = 'journalctl -u skein -o short-monotonic -n 150; tail -n 20 /run/skein/keeper/keeper.log';

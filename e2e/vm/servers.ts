@@ -32,6 +32,8 @@ export interface Pace {
   readonly convergenceMs: number;
   /** The release does not announce its restart, so it has to be back within three heartbeats. */
   readonly heartbeat: string;
+  /** Whether there is time to go back to the release, and to upgrade again. */
+  readonly downgrades: boolean;
 }
 
 /** Writes the files to a folder. */
@@ -117,7 +119,7 @@ export async function liveOnServers(
   [first, second]: readonly [Server, Server],
   { current, released, image }: ServerFiles,
   log: (line: string) => void,
-  pace: Pace = { pauseMs: 200, convergenceMs: 180_000, heartbeat: '5s' },
+  pace: Pace = { pauseMs: 200, convergenceMs: 180_000, heartbeat: '5s', downgrades: isLong },
 ): Promise<void> {
   const { pauseMs, convergenceMs, heartbeat } = pace;
   const servers = [first, second];
@@ -192,7 +194,7 @@ export async function liveOnServers(
   await first.run('docker rm -f proxy');
   await untilRunning(first, names, pace);
   log('the socket survived the upgrade and a restart');
-  if (isLong) {
+  if (pace.downgrades) {
     await changeVersion('released.deb', '--allow-downgrades');
     await changeVersion('skein.deb');
   }
