@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
+import { isProblem } from '../../packages/skein/src/observe/doctor/index.ts';
 import { Ethernet } from './ethernet.ts';
 import { besideWireguard, capture, convergenceMs, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
 
@@ -27,6 +28,13 @@ test('WireGuard carries all traffic between nodes, also for one behind NAT', asy
   assert.ok(packets.length > 100);
   for (const machine of machines) await machine.run(`${inWeb} wget -q -O /dev/null http://web/busybox`);
   assert.match(await one.run('docker network inspect net'), /"Protocol": "WireGuard"/);
-  const isHealthy = async () => /all \d+ checks passed/.test(await one.run('skein doctor'));
-  await eventually('the doctor passes', isHealthy, convergenceMs);
+  // Three emulated daemons cannot all answer a manager within its 4 s. So each examines itself, and may be slow.
+  const ask = `curl -sS --unix-socket /run/skein.sock --json '{"Skip":["host","members"]}' http://engine/skein/doctor`;
+  for (const machine of machines) {
+    const isHealthy = async () => {
+      assert.deepEqual(JSON.parse(await machine.run(ask)).findings.filter(isProblem), []);
+      return true;
+    };
+    await eventually(`the doctor of ${machine.name} finds no problem`, isHealthy, convergenceMs, 10_000);
+  }
 });

@@ -28,6 +28,13 @@ const workload = {
 const firewall = (ports: string) => `table inet test; delete table inet test; table inet test { chain in {
   type filter hook input priority 0; iifname "eth0" meta l4proto udp ct state new udp dport != { ${ports} } drop; }; }`;
 
+/** The closing doctor gives a node 4 s. Here, each daemon needs about 3 s of the one processor for its facts, and the doctor says so. */
+function migrate(swarm: MigratingSwarm, host: string): void {
+  const { exitCode, stdout, stderr } = swarm.cluster.run(host, swarm.migrateCommand(host), { timeoutMs });
+  assert.ok(exitCode === 0 || stderr.includes('everything has moved to Skein'), stdout + stderr);
+  assert.doesNotMatch(stdout, /WARNING|^FAIL|^WARN (?!.*(processors are overloaded|cannot work for seconds))/m);
+}
+
 test('a running swarm changes to WireGuard and back', async (context) => {
   await using parts = new AsyncDisposableStack();
   // Later dockerds give their containerd only ten seconds to start.
@@ -46,7 +53,7 @@ test('a running swarm changes to WireGuard and back', async (context) => {
   await run('node1', `${docker} network create -d overlay net`);
   await run('node1', `${docker} network create -d overlay --opt encrypted esp`);
   // An emulated dockerd needs minutes for a task, so the swarm moves without any.
-  for (const host of hosts.toReversed()) swarm?.migrate(host);
+  if (swarm) for (const host of hosts.toReversed()) migrate(swarm, host);
   await createWorkload(cluster, workload);
   await openPorts('4789, 7946');
 
