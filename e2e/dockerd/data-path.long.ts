@@ -10,7 +10,7 @@ test('a migrated swarm gets another port and a further address pool', async () =
   await using swarm = await MigratingSwarm.start('path-migrated', 2, 1, '28');
   const { cluster, hosts } = swarm;
   const docker = `docker -H ${dockerdSocket}`;
-  const update = `skein -H ${dockerdSocket} swarm update --data-path-port 5000 --default-addr-pool-add 192.168.128.0/20`;
+  const update = 'swarm update --data-path-port 5000 --default-addr-pool-add 192.168.128.0/20';
   const workload = {
     name: 'web',
     networks: ['net'],
@@ -23,11 +23,12 @@ test('a migrated swarm gets another port and a further address pool', async () =
   swarm.docker('node1', 'network create -d overlay net');
   await createWorkload(cluster, workload);
   for (const service of ['web-client', 'web-server']) await swarm.untilRunning(service, 1);
-  assert.match(cluster.run('node1', update).stderr, /^this daemon cannot change a swarm's network/);
+  const { stderr } = cluster.run('node1', `skein -H ${dockerdSocket} ${update}`);
+  assert.match(stderr, /^this daemon cannot change a swarm's network/);
 
   for (const host of hosts.toReversed()) swarm.migrate(host);
   using connections = await OpenConnections.open(cluster, workload);
-  await cluster.mustAsync('node1', update);
+  await cluster.mustAsync('node1', `skein ${update}`);
   await assertVxlanPort(cluster, 'node2', connections, [5000, 4789]);
   assert.equal(
     swarm.docker('node1', 'info --format {{.Swarm.Cluster.DefaultAddrPool}}'),

@@ -15,7 +15,6 @@ const isMigrated = process.argv[2] === 'dockerd';
 const hosts = ['node1', 'node2'];
 const timeoutMs = 600_000;
 const docker = isMigrated ? `docker -H ${dockerdSocket}` : 'docker';
-const skein = isMigrated ? `skein -H ${dockerdSocket}` : 'skein';
 const workload = {
   name: 'web',
   networks: ['net', 'esp'],
@@ -43,8 +42,8 @@ test('a running swarm changes to WireGuard and back', async (context) => {
   // The doctor rightly finds that an emulated daemon stalls.
   cluster.skipFinalChecks('members');
   const run = (host: string, command: string) => cluster.mustAsync(host, command, { timeoutMs });
-  const update = (flags: string) => cluster.runAsync('node1', `${skein} swarm update ${flags}`, { timeoutMs });
-  const mustUpdate = (flags: string) => run('node1', `${skein} swarm update ${flags}`);
+  const update = (flags: string) => cluster.runAsync('node1', `skein swarm update ${flags}`, { timeoutMs });
+  const mustUpdate = (flags: string) => run('node1', `skein swarm update ${flags}`);
   const openPorts = (ports: string) =>
     Promise.all(hosts.map((host) => cluster.mustAsync(host, ['nft', firewall(ports)])));
   // An emulated machine may pause for longer than the usual heartbeats allow.
