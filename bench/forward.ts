@@ -7,21 +7,18 @@ import { loadBareImage, startCommand, startForward, startSshd } from '../e2e/sup
 
 const rounds = Number(process.argv[2] ?? 5);
 const seconds = 2;
-const goal = 0.8;
 const [manager, worker] = ['node1', 'node2'];
 /** Only its loopback and its way to the manager's sshd are used. */
 const laptop = worker;
-/** Without a setting, `ssh -L` takes ChaCha20 and Skein takes AES. The others compare like with like. */
-const ciphers = {
-  'no cipher set': '',
-  'both ChaCha20': 'Ciphers chacha20-poly1305@openssh.com',
-  'both AES': 'Ciphers aes256-gcm@openssh.com',
-};
 
 await using cluster = await Cluster.start('bench-forward', 2, { managers: 1, image: false });
 await loadBareImage(cluster, 'iperf3', programFiles('/usr/bin/iperf3'));
 await using parts = new AsyncDisposableStack();
 const sshd = parts.use(await startSshd(cluster, 2201));
+const servers = {
+  'ssh forwards': sshd,
+  'API only': parts.use(await startSshd(cluster, 2202, 'DisableForwarding yes')),
+};
 
 const pairs: { name: string; ports: Record<'ssh' | 'skein', number>; flags: string[] }[] = [];
 let sshPort = 15_200;
@@ -29,15 +26,14 @@ for (const [index, host] of [manager, worker].entries()) {
   const placed = `--name on-${host} --constraint node.hostname==${host} -p mode=host,published=5201,target=5201`;
   const server = '--mount type=tmpfs,dst=/tmp iperf3 /usr/bin/iperf3 -s';
   await cluster.mustAsync(manager, `skein service create --no-resolve-image ${placed} ${server}`);
-  for (const [cipher, setting] of Object.entries(ciphers)) {
-    sshd.configure(setting);
-    const forward = parts.use(await startForward(cluster, laptop, [`on-${host}`, '0:5201'], sshd.variables));
-    if (forward.errors() !== '') throw new Error(forward.errors());
+  for (const [transport, { variables }] of Object.entries(servers)) {
+    const forward = parts.use(await startForward(cluster, laptop, [`on-${host}`, '0:5201'], variables));
+    if (variables === sshd.variables && forward.errors() !== '') throw new Error(forward.errors());
     const way = `127.0.0.1:${++sshPort}:${cluster.lab.hosts()[index]?.address}:5201`;
     const ssh = ['ssh', '-L', way, sshd.address, 'echo ready; exec sleep infinity'];
     await parts.use(startCommand(cluster, laptop, ssh, sshd.variables)).says(/ready/);
     for (const [direction, flags] of Object.entries({ upload: [], download: ['-R'] })) {
-      const name = `${host === manager ? 'manager' : 'other node'}, ${direction}, ${cipher}`;
+      const name = `${host === manager ? 'manager' : 'other node'}, ${direction}, ${transport}`;
       pairs.push({ name, ports: { ssh: sshPort, skein: forward.port }, flags });
     }
   }
@@ -59,7 +55,7 @@ for (let round = 0; round < rounds; round++)
       result[way].push(await megabytesPerSecond(result.ports[way], result.flags));
 
 const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
-console.log(`${'task on'.padEnd(42)}ssh -L   skein (MB/s)   ratio (range); goal ${goal}`);
+console.log(`${'task on'.padEnd(42)}ssh -L   skein (MB/s)   ratio (range)`);
 for (const { name, ssh, skein } of results) {
   const ratios = skein.map((value, round) => value / (ssh[round] ?? Number.NaN));
   const speeds = [ssh, skein].map((values) => median(values).toFixed(0).padStart(8)).join('');

@@ -202,22 +202,14 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
     },
   );
 
-  await context.test("ssh's own settings: a shared connection, and a list of ciphers", async () => {
-    const wordsOfSsh = async () => {
-      await using forward = await startForward(cluster, 'node2', ['on-node1', '7080:80'], sshd.variables);
-      assert.match(await text((await forward.connect()).end()), /^\w+\n$/);
-      const words = await cluster.mustAsync('node2', `ps -o args --ppid ${forward.child.pid}`);
-      assert.equal(await forward.stop(), 0);
-      await assert.rejects(forward.connect(), { code: 'ECONNREFUSED' });
-      return words;
-    };
-    assert.match(await wordsOfSsh(), / -L 127.* -c aes256-gcm@openssh\.com,chacha20/);
-    sshd.configure(
-      `Ciphers aes128-ctr\nControlMaster auto\nControlPath ${sshd.variables.HOME}/shared\nControlPersist 5`,
-    );
-    const words = await wordsOfSsh().finally(() => sshd.configure(''));
-    assert.match(words, / -L 127/);
-    assert.doesNotMatch(words, / -c /);
+  await context.test('a shared connection of ssh does not keep the port open', async (subtest) => {
+    sshd.configure(`ControlMaster auto\nControlPath ${sshd.variables.HOME}/shared\nControlPersist 5`);
+    subtest.after(() => sshd.configure(''));
+    await using forward = await startForward(cluster, 'node2', ['on-node1', '7080:80'], sshd.variables);
+    assert.match(await text((await forward.connect()).end()), /^\w+\n$/);
+    assert.match(await cluster.mustAsync('node2', `ps -o args --ppid ${forward.child.pid}`), / -L 127/);
+    assert.equal(await forward.stop(), 0);
+    await assert.rejects(forward.connect(), { code: 'ECONNREFUSED' });
   });
 
   await context.test(

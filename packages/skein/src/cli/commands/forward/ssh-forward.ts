@@ -1,8 +1,7 @@
 /** Lets ssh itself listen on the port, and forward it to a socket of the daemon. No byte then passes this process. */
-import { type ChildProcessWithoutNullStreams, execFile } from 'node:child_process';
+import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { promisify } from 'node:util';
 import { forwardPaths } from '../../../base/network/forward.ts';
 import { unlessAborted, withTimeout } from '../../../base/time/clock.ts';
 import type { SshHost } from '../../client/host.ts';
@@ -14,22 +13,6 @@ export const loopback = '127.0.0.1';
 /** The user may have to type a password. */
 const startTimeoutMs = 120_000;
 const maxErrorCharacters = 1_000;
-
-const fastCipher = 'aes256-gcm@openssh.com';
-
-/** With today's processors, AES costs half as much as OpenSSH's first choice. A list of ciphers in ssh_config stays as it is. */
-async function cipherOptions(host: SshHost, env: Environment, signal: AbortSignal): Promise<string[]> {
-  const [own = [], builtIn = []] = await Promise.all(
-    [[], ['-F', 'none']].map(async (words) => {
-      const shown = promisify(execFile)('ssh', [...words, '-G', ...sshLogin(host)], { env, signal, timeout: 10_000 });
-      // An ssh that cannot show its settings keeps them.
-      const { stdout } = await shown.catch(() => ({ stdout: '' }));
-      return /^ciphers (\S+)/m.exec(stdout)?.[1]?.split(',') ?? [];
-    }),
-  );
-  if (own.join() !== builtIn.join() || !own.includes(fastCipher)) return [];
-  return ['-c', [...new Set([fastCipher, ...own])].join()];
-}
 
 export class SshForward implements Disposable {
   /** Resolves with the reason. */
@@ -63,7 +46,6 @@ export class SshForward implements Disposable {
     const words = [
       // A shared connection would keep the port open after this command.
       ...['-S', 'none', '-o', 'ExitOnForwardFailure=yes', '-L', `${loopback}:${port}:${path}`],
-      ...(await cipherOptions(host, environment, signal)),
       // cat answers once the port is open, and ends with this process, even if that is killed.
       ...[...sshLogin(host), 'cat'],
     ];
