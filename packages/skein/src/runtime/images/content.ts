@@ -150,7 +150,7 @@ export async function writeBlob(
   let size = 0;
   let head = Buffer.alloc(0);
   const seen = (chunk: Uint8Array): void => {
-    hash.update(chunk);
+    if (!blob.digest) hash.update(chunk);
     size += chunk.length;
     if (head.length < headBytes) head = Buffer.concat([head, chunk.subarray(0, headBytes - head.length)]);
   };
@@ -168,7 +168,7 @@ export async function writeBlob(
       throw fromContainerd(error);
     }
   }
-  const digest = exists && blob.digest !== undefined ? blob.digest : `sha256:${hash.digest('hex')}`;
+  const digest = blob.digest || `sha256:${hash.digest('hex')}`;
   if (exists) await keepExisting(containerd, lease, digest, labels);
   return { digest, size: exists && blob.size !== undefined ? blob.size : size, head };
 }

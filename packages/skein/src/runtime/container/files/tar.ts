@@ -7,8 +7,11 @@ import { SkeinError } from '../../../base/index.ts';
 
 /** Exit code of tar(1) for files that changed or vanished meanwhile. That is not an error, because the container may run. */
 const filesChanged = 1;
-/** An archive ends with two empty blocks, and is padded to a record of twenty. */
-const endBytes = 22 * 512;
+/** tar writes one record at a time, and Node reads up to this much at once. */
+const recordBytes = 64 * 1024;
+/** An archive ends with two empty blocks, and is padded to a whole record. */
+const endBytes = 2 * 512 + recordBytes;
+const format = ['--numeric-owner', `--record-size=${recordBytes}`];
 /** Of tar's messages, in characters. */
 const keptMessages = 500;
 
@@ -21,7 +24,7 @@ export async function sendTar(
   target: (archive: Readable) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  const words = ['--numeric-owner', ...options, '-C', '/proc/self/fd/3', '-cf', '-', '--', name];
+  const words = [...format, ...options, '-C', '/proc/self/fd/3', '-cf', '-', '--', name];
   const child = spawn('tar', words, { stdio: ['ignore', 'pipe', 'pipe', directory.fd], signal });
   let messages = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {
