@@ -141,6 +141,10 @@ export const goals: readonly Goal[] = [
   policyGoal('TCP_CRR, 1 rule ÷ no policy', 'crr', 1),
   policyGoal('TCP_CRR, 1,000 rules ÷ no policy', 'crr', 1000),
   goal('changed rule enforced on all nodes', figure('relabel.changed'), '≤', 1, 's'),
+  ...['pull', 'pull.slow', 'load', 'cp.in', 'cp.out', 'exec.in', 'exec.out', 'exec', 'log.read'].map((step) =>
+    goal(`time of ${step}, Skein ÷ dockerd`, overDocker(`everyday.${step}`), '≤', 1, ''),
+  ),
+  goal('slowest answer of the API during transfers', figure('everyday.answer'), '≤', 100, 'ms'),
   goal('DNS queries per second of one CPU', figure('dns.core'), '≥', 25_000, '1/s'),
   goal('DNS latency, p99', figure('dns.p99'), '≤', 2, 'ms'),
   goal('DNS queries per second, Skein ÷ dockerd', overDocker('dns.rate'), '≥', 2, ''),

@@ -60,6 +60,8 @@ if [ "$purpose" = "--bench" ]; then
   need_file /usr/include/stdio.h libc6-dev
   need_command nginx nginx
   need_command wrk wrk
+  need_command docker-registry docker-registry
+  need_command perldoc perl
   need_command ethtool ethtool
 fi
 if [ "$purpose" = "--long" ]; then

@@ -21,7 +21,7 @@ static const struct {
     {"crr", connect_request_response, 4, "ADDRESS SECONDS CPU SERVER_PID"},
     {"udp-rr", udp_request_response, 4, "ADDRESS SECONDS CPU SERVER_PID"},
     {"stream", stream, 4, "ADDRESS SECONDS CPU SERVER_PID"},
-    {"dns", dns_load, 4, "NAME SECONDS OUTSTANDING CPU"},
+    {"dns", dns_load, 4, "NAMES SECONDS OUTSTANDING CPU"},
     {"usable", wait_until_usable, 2, "NAME SECONDS"},
     {"gone", wait_until_gone, 3, "NAME ADDRESS SECONDS"},
     {"watch", watch_name, 2, "NAME SECONDS"},

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MESSAGE = 4096, MAXIMUM_ADDRESSES = 256, MAXIMUM_OUTSTANDING = 256, TYPE_A = 1 };
+enum { MESSAGE = 4096, MAXIMUM_ADDRESSES = 256, MAXIMUM_OUTSTANDING = 256, TYPE_A = 1, TYPE_AAAA = 28 };
 /* A query is given up and asked again after this. */
 static const struct timeval patience = {0, 250000};
 /* How often a waiting probe asks. */
@@ -27,8 +27,8 @@ static int resolver(void) {
   return fd;
 }
 
-/* RFC 1035, section 4: a query for the A records of a name. */
-static size_t query(unsigned char *message, uint16_t id, const char *name) {
+/* RFC 1035, section 4: a query for a name's records of one type. */
+static size_t query(unsigned char *message, uint16_t id, const char *name, unsigned char type) {
   unsigned char header[12] = {(unsigned char)(id >> 8), (unsigned char)id, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0};
   memcpy(message, header, sizeof header);
   size_t at = sizeof header;
@@ -40,7 +40,7 @@ static size_t query(unsigned char *message, uint16_t id, const char *name) {
     at += length;
     name += length + (name[length] == '.');
   }
-  unsigned char end[5] = {0, 0, TYPE_A, 0, 1};
+  unsigned char end[5] = {0, 0, type, 0, 1};
   memcpy(message + at, end, sizeof end);
   return at + sizeof end;
 }
@@ -74,7 +74,7 @@ static int addresses_in(const unsigned char *message, size_t length, struct in_a
 static int ask(int fd, const char *name, struct in_addr *found) {
   static uint16_t id;
   unsigned char message[MESSAGE];
-  size_t length = query(message, ++id, name);
+  size_t length = query(message, ++id, name, TYPE_A);
   if (send(fd, message, length, 0) < 0) return -1;
   for (;;) {
     ssize_t got = recv(fd, message, sizeof message, 0);
@@ -83,13 +83,25 @@ static int ask(int fd, const char *name, struct in_addr *found) {
   }
 }
 
+/* Asks for A and then for AAAA of a random one of name-0, name-1 and so on, as a C library does. Returns the type. */
+static unsigned char ask_next(int fd, int id, int names) {
+  static char name[32];
+  static unsigned char type;
+  unsigned char message[MESSAGE];
+  type = type == TYPE_A ? TYPE_AAAA : TYPE_A;
+  if (type == TYPE_A) snprintf(name, sizeof name, "name-%d", rand() % names);
+  send(fd, message, query(message, (uint16_t)id, name, type), 0);
+  return type;
+}
+
 /* Keeps so many queries on the way; one alone measures the latency. */
 int dns_load(int argc, char **argv) {
   (void)argc;
   static struct latencies latencies;
   static uint64_t sent_at[MAXIMUM_OUTSTANDING];
-  const char *name = argv[0];
-  int outstanding = atoi(argv[2]), fd = resolver();
+  static unsigned char types[MAXIMUM_OUTSTANDING];
+  srand((unsigned)getpid());
+  int names = atoi(argv[0]), outstanding = atoi(argv[2]), fd = resolver();
   if (outstanding < 1 || outstanding > MAXIMUM_OUTSTANDING) fail("OUTSTANDING is 1 to 256");
   cost_of(atoi(argv[3]), 0);
   unsigned char message[MESSAGE];
@@ -97,7 +109,7 @@ int dns_load(int argc, char **argv) {
   uint64_t answered = 0, empty = 0, lost = 0, begin = monotonic_ns(), end = begin + (uint64_t)(atof(argv[1]) * 1e9);
   for (int index = 0; index < outstanding; index++) {
     sent_at[index] = monotonic_ns();
-    send(fd, message, query(message, (uint16_t)index, name), 0);
+    types[index] = ask_next(fd, index, names);
   }
   while (monotonic_ns() < end) {
     ssize_t got = recv(fd, message, sizeof message, 0);
@@ -105,13 +117,13 @@ int dns_load(int argc, char **argv) {
     if (id >= 0 && id < outstanding) {
       latency_add(&latencies, monotonic_ns() - sent_at[id]);
       answered++;
-      if (addresses_in(message, (size_t)got, found) == 0) empty++;
+      if (types[id] == TYPE_A ? addresses_in(message, (size_t)got, found) == 0 : (message[3] & 15) != 0) empty++;
       sent_at[id] = monotonic_ns();
-      send(fd, message, query(message, (uint16_t)id, name), 0);
+      types[id] = ask_next(fd, id, names);
     } else if (got < 0) {
       for (int index = 0; index < outstanding; index++, lost++) {
         sent_at[index] = monotonic_ns();
-        send(fd, message, query(message, (uint16_t)index, name), 0);
+        types[index] = ask_next(fd, index, names);
       }
     }
   }

@@ -1,6 +1,7 @@
 /** The published texts: the README's headline, the figures of docs/internals/benchmarks.md, and the page of all measures. */
 import type { Contestant } from '../contestants.ts';
 import type { Figure, Run } from '../results.ts';
+import { everyday } from '../sections/everyday.ts';
 import { sections } from '../sections/index.ts';
 import { layOut, measureTable, ratioText, resultTable } from './tables.ts';
 
@@ -13,6 +14,8 @@ const headlineRows = [
   'start.50.overlay.running',
   'cluster.replaced',
   'dns.rate',
+  'everyday.pull.slow',
+  'everyday.cp.in',
   'managers.idle.1',
   'memory.idle',
 ];
@@ -72,6 +75,8 @@ export function figures(run: Run, picture: string): string {
     measureTable(run, 'markdown', trafficRows, published),
     '## Engine and cluster',
     measureTable(run, 'markdown', engineRows, published),
+    '## Everyday commands',
+    measureTable(run, 'markdown', Object.keys(everyday.measures), ['skein', 'dockerd', 'dockerd-28']),
     '## Beside a host with a stateful firewall',
     measureTable(run, 'markdown', portRows, ['skein', 'bare-stateful']),
     '## Beside the newest dockerd',

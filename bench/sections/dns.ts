@@ -1,4 +1,4 @@
-/** The embedded DNS server, queried from inside a container. */
+/** The embedded DNS server, queried from inside containers. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { trafficCpu, turns } from '../probe.ts';
@@ -7,12 +7,17 @@ import type { Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 
 const network = 'bench-dns';
-const service = 'names';
-const name = `tasks.${service}`;
-/** Outstanding queries while the rate is measured. */
-const outstanding = 64;
-/** Duration of each measurement. */
-const askingSeconds = 0.5;
+const names = 1_000;
+/** The names are aliases of these services. The probe knows their form. */
+const services = Array.from({ length: 10 }, (_, service) => ({
+  name: `names-${service}`,
+  host: 'node1',
+  aliases: Array.from({ length: names / 10 }, (_, alias) => `name-${alias * 10 + service}`),
+}));
+/** So many containers ask at once while the rate is measured, each with so many outstanding queries. */
+const [askers, outstanding] = [4, 16];
+/** Duration of each measurement of the rate. The clients do not start at the same moment, so it must not be short. */
+const askingSeconds = 1;
 /** Node compiles its code during the first load, on the same two CPUs. */
 const warmingSeconds = 1;
 /** If more than this share of queries has no answer, the rate is meaningless. */
@@ -24,10 +29,10 @@ const missed = (when: string) =>
 
 export const dns: Section = {
   name: 'dns',
-  title: 'queries to 127.0.0.11 from a container',
-  budgetSeconds: 60,
+  title: 'queries to 127.0.0.11 from containers',
+  budgetSeconds: 120,
   measures: {
-    'dns.rate': { title: `DNS queries, ${outstanding} outstanding`, unit: '1/s', better: 'higher' },
+    'dns.rate': { title: 'DNS queries for 1,000 names', unit: '1/s', better: 'higher' },
     'dns.core': { title: "DNS queries per second of the server's CPU time", unit: '1/s', better: 'higher' },
     'dns.p50': { title: 'DNS latency, p50', unit: 'ms', better: 'lower' },
     'dns.p99': { title: 'DNS latency, p99', unit: 'ms', better: 'lower' },
@@ -36,51 +41,47 @@ export const dns: Section = {
     'dns.freeze': missed('while the daemon is frozen for 10 s'),
   },
   async run(bench) {
-    const clients: { swarm: Swarm; member: Member }[] = [];
+    await using made = new AsyncDisposableStack();
+    const clients: { swarm: Swarm; member: Member; members: Member[] }[] = [];
     for (const engine of [...bench.stage.engines, 'dockerd-28'] as const) {
-      await bench.attempt(`a container of ${engine}`, async () => {
+      await bench.attempt(`the containers of ${engine}`, async () => {
         const swarm = await bench.stage.swarm(engine);
         await swarm.createNetwork(network);
-        await swarm.createService({ name: service, network });
-        await swarm.running(service, swarm.hosts.length);
-        const [member] = await swarm.members('node1', service, network);
+        made.defer(() => swarm.removeNetwork(network));
+        const members = (await swarm.startTasks(made, network, services)).slice(0, askers);
+        const [member] = members;
         if (member === undefined) throw new Error('no container on node1');
-        await bench.probe.run(member, 'dns', name, warmingSeconds, outstanding, trafficCpu);
-        clients.push({ swarm, member });
+        await bench.probe.run(member, 'dns', names, warmingSeconds, outstanding, trafficCpu);
+        clients.push({ swarm, member, members });
       });
     }
     for (const _round of bench.rounds()) {
       for (let turn = 1; turn <= turns; turn++) {
-        for (const { swarm, member } of clients)
-          await bench.attempt(`queries to ${swarm.contestant}`, () => ask(bench, swarm, member));
+        for (const { swarm, member, members } of clients)
+          await bench.attempt(`queries to ${swarm.contestant}`, () => ask(bench, swarm, member, members));
       }
     }
     for (const { swarm, member } of clients)
       await bench.attempt(`outages of ${swarm.contestant}`, () => askThroughOutages(bench, swarm, member));
-    for (const { swarm } of clients) {
-      await bench.attempt(`removing the containers of ${swarm.contestant}`, async () => {
-        await swarm.removeService(service);
-        await swarm.gone(service);
-        await swarm.removeNetwork(network);
-      });
-    }
-    await bench.stage.release('dockerd-28');
   },
 };
 
-/** The client has a CPU of its own, so the server can use the other. */
-async function ask(bench: Bench, swarm: Swarm, member: Member): Promise<void> {
+/** The clients share one CPU, so the server can use the other. `member` alone measures the latency. */
+async function ask(bench: Bench, swarm: Swarm, member: Member, members: readonly Member[]): Promise<void> {
   const seconds = askingSeconds;
   const pid = nameServerOf(swarm.engines.pid('node1'));
   const before = cpuSeconds(pid);
-  const load = await bench.probe.run(member, 'dns', name, seconds, outstanding, trafficCpu);
+  const loads = await Promise.all(
+    members.map((each) => bench.probe.run(each, 'dns', names, seconds, outstanding, trafficCpu)),
+  );
   const used = cpuSeconds(pid) - before;
-  const { count = 0, seconds: taken = 0, empty = 0, lost = 0 } = load;
+  const sum = (key: string): number => loads.reduce((total, load) => total + (load[key] ?? 0), 0);
+  const [count, empty, lost, taken] = [sum('count'), sum('empty'), sum('lost'), sum('seconds') / askers];
   if (empty > 0) throw new Error(`${empty} of ${count} answers had no address`);
   if (lost > bearableLoss * count) throw new Error(`${lost} queries without an answer beside ${count} with one`);
   bench.record('dns.rate', swarm.contestant, count / taken);
   bench.record('dns.core', swarm.contestant, count / used);
-  const { p50Us = 0, p99Us = 0 } = await bench.probe.run(member, 'dns', name, seconds, 1, trafficCpu);
+  const { p50Us = 0, p99Us = 0 } = await bench.probe.run(member, 'dns', names, seconds / 2, 1, trafficCpu);
   bench.record('dns.p50', swarm.contestant, p50Us / 1000);
   bench.record('dns.p99', swarm.contestant, p99Us / 1000);
 }
@@ -99,7 +100,7 @@ async function askThroughOutages(bench: Bench, { engines, contestant }: Swarm, m
   };
   const restarts = engines.kind('node1') === 'skeind' && { restart: restart('SIGTERM'), kill: restart('SIGKILL') };
   for (const [measure, outage] of Object.entries({ ...restarts, freeze })) {
-    const watching = bench.probe.start(member, 'watch', name, watchSeconds);
+    const watching = bench.probe.start(member, 'watch', 'name-0', watchSeconds);
     await sleep(1_000);
     await outage();
     const { silent = 0, least = 0 } = await watching.report;

@@ -5,6 +5,7 @@ import { cli } from './cli.ts';
 import { cluster } from './cluster.ts';
 import { dns } from './dns.ts';
 import { doctor } from './doctor.ts';
+import { everyday } from './everyday.ts';
 import { growth } from './growth.ts';
 import { http } from './http.ts';
 import { managers } from './managers.ts';
@@ -20,6 +21,7 @@ export const sections: readonly Section[] = [
   policy,
   http,
   dns,
+  everyday,
   cli,
   api,
   start,

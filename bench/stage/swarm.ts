@@ -23,6 +23,7 @@ export interface ServiceWish {
   /** undefined means one task on each node. */
   readonly replicas?: number;
   readonly network?: string;
+  readonly aliases?: readonly string[];
   readonly constraints?: readonly string[];
   readonly ports?: readonly { PublishMode: 'ingress' | 'host'; PublishedPort: number; TargetPort: number }[];
 }
@@ -112,7 +113,14 @@ export class Swarm implements AsyncDisposable {
     });
   }
 
-  async createService({ name, replicas, network, constraints = [], ports = [] }: ServiceWish): Promise<void> {
+  async createService({
+    name,
+    replicas,
+    network,
+    aliases = [],
+    constraints = [],
+    ports = [],
+  }: ServiceWish): Promise<void> {
     await this.call('node1', 'POST', '/services/create', {
       Name: name,
       Mode: replicas === undefined ? { Global: {} } : { Replicated: { Replicas: replicas } },
@@ -120,7 +128,7 @@ export class Swarm implements AsyncDisposable {
       TaskTemplate: {
         ContainerSpec: { Image: image, Args: sleeper },
         Placement: { Constraints: constraints },
-        ...(network === undefined ? {} : { Networks: [{ Target: network }] }),
+        ...(network === undefined ? {} : { Networks: [{ Target: network, Aliases: aliases }] }),
       },
     });
   }
@@ -129,7 +137,7 @@ export class Swarm implements AsyncDisposable {
   async startTasks(
     made: AsyncDisposableStack,
     network: string,
-    wishes: readonly (Pick<ServiceWish, 'name' | 'ports'> & { readonly host: string })[],
+    wishes: readonly (Pick<ServiceWish, 'name' | 'ports' | 'aliases'> & { readonly host: string })[],
   ): Promise<Member[]> {
     const created: string[] = [];
     made.defer(async () => {
