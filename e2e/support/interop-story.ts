@@ -179,10 +179,14 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
           const skeind = swarm.engines.kind('node2') === 'skeind' ? 'node2' : 'node3';
           const ping = await startPing(swarm, from, to);
           await sleep(500);
-          for (const victims of [[skeind, ...hosts.slice(3)], ['node1']]) {
+          const restart = async (...victims: string[]): Promise<void> => {
             await Promise.all(victims.map((host) => swarm.engines.kill(host)));
             await Promise.all(victims.map((host) => swarm.engines.start(host)));
-          }
+          };
+          await restart(skeind, ...hosts.slice(3));
+          // A node that joins later could tell the next dockerd of its own former name: see docs/internals/interop.md.
+          await swarm.knowEachOther('red', hosts.slice(0, 3));
+          await restart('node1');
           await swarm.allReady(nodes);
           await swarm.converged('red', nodes);
           await ping.losesAtMost(restartLoss);

@@ -88,6 +88,21 @@ export class MixedSwarm implements AsyncDisposable {
     });
   }
 
+  /** Waits until the hosts know each other by the same names in the gossip of a network. */
+  async knowEachOther(network: string, hosts: readonly string[]): Promise<void> {
+    const format = '{{range .Peers}}{{.Name}} {{println .IP}}{{end}}';
+    const peersOf = (viewer: string): string[] =>
+      this.must(viewer, ['network', 'inspect', '--format', format, network])
+        .split('\n')
+        .filter((line) => hosts.some((host) => line.endsWith(` ${this.address(host)}`)))
+        .sort();
+    await eventually(`${hosts.join(', ')} know each other`, () => {
+      const [first = [], ...others] = hosts.map(peersOf);
+      for (const other of others) assert.deepEqual(other, first);
+      return first.length === hosts.length;
+    });
+  }
+
   get hosts(): string[] {
     return this.engines.hosts;
   }
