@@ -855,6 +855,53 @@ paths:
                 $ref: "#/components/schemas/VolumeCheck"
         default:
           $ref: "#/components/responses/Failure"
+  /skein/stacks/check:
+    post:
+      operationId: checkStack
+      summary: Checks new overlay networks and service specs, and writes nothing
+      description: Each map has up to 2,000 requests, and errors begin with their keys. `Replaced` has the IDs of the services that the deployment updates or removes.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Networks:
+                  default: {}
+                  type: object
+                  propertyNames:
+                    type: string
+                  additionalProperties:
+                    type: object
+                    propertyNames:
+                      type: string
+                    additionalProperties: {}
+                Services:
+                  default: {}
+                  type: object
+                  propertyNames:
+                    type: string
+                  additionalProperties:
+                    type: object
+                    propertyNames:
+                      type: string
+                    additionalProperties: {}
+                Replaced:
+                  default: []
+                  type: array
+                  items:
+                    type: string
+              additionalProperties: false
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StackCheck"
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/builds:
     post:
       operationId: noteBuild
@@ -1807,7 +1854,6 @@ components:
       required:
         - Volumes
         - Warnings
-        - Default
       properties:
         Volumes:
           type: array
@@ -1819,7 +1865,7 @@ components:
           items:
             type: string
         Default:
-          description: The policy of services without the label `skein.volumes`.
+          description: The policy of services without the label `skein.volumes`. 0.3.0 does not send it.
           type: string
           enum:
             - follow
@@ -4395,6 +4441,16 @@ components:
         noLeader:
           description: Why this manager could not confirm that it follows a leader; perhaps it was only slow. Undefined if it could, and on workers.
           type: string
+    StackCheck:
+      type: object
+      required:
+        - Errors
+      properties:
+        Errors:
+          description: The first refusal of each object.
+          type: array
+          items:
+            type: string
     StartedChange:
       type: object
       required:

@@ -168,6 +168,14 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     const unmatched = encodeURIComponent('{"label":["nothing"]}');
     assert.deepEqual(at(await call('POST', `/skein/disks/prune?filters=${unmatched}`), 'Failures'), []);
     assert.deepEqual(at(await call('POST', '/skein/volumes/check', { Services: [] }), 'Errors'), []);
+    const onPort = (Name: string) => ({
+      Name,
+      TaskTemplate: { ContainerSpec: { Image: 'ubuntu' } },
+      EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 8099 }] },
+    });
+    assert.deepEqual(await call('POST', '/skein/stacks/check', { Services: { a: onPort('x_a'), b: onPort('x_b') } }), {
+      Errors: ["service b: port '8099' is already in use by service 'x_a' (a) as an ingress port"],
+    });
     assert.deepEqual(at(await call('GET', `/skein/nodes/${leader}/drain`), 'Unused'), ['data']);
     const drain = `/skein/nodes/${follower}/drain`;
     await call('POST', drain, {});

@@ -11,6 +11,7 @@ export type {
   DrainPlan,
   NodeDrain,
   Rebalancing,
+  StackCheck,
   VolumeAssignment,
   VolumeCheck,
   VolumeMove,

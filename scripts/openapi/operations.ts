@@ -16,6 +16,7 @@ import { doctorRequest } from '../../packages/skein/src/api/routes/diagnosis.ts'
 import { createBody } from '../../packages/skein/src/api/routes/exec.ts';
 import { digestsBody } from '../../packages/skein/src/api/routes/images.ts';
 import { growBody, labelsBody } from '../../packages/skein/src/api/routes/network-growth.ts';
+import { stackBody } from '../../packages/skein/src/api/routes/stacks.ts';
 import { addressBody, networkBody as swarmNetworkBody } from '../../packages/skein/src/api/routes/swarm.ts';
 import { window } from '../../packages/skein/src/api/routes/traffic.ts';
 import { requestShape } from '../../packages/skein/src/observe/trace/questions.ts';
@@ -321,6 +322,16 @@ export const operations: readonly Operation[] = [
     commands: ['stack deploy'],
     request: checkBody,
     content: json('VolumeCheck'),
+  },
+  {
+    id: 'checkStack',
+    route: 'POST /skein/stacks/check',
+    summary: 'Checks new overlay networks and service specs, and writes nothing',
+    description:
+      'Each map has up to 2,000 requests, and errors begin with their keys. `Replaced` has the IDs of the services that the deployment updates or removes.',
+    commands: ['stack deploy'],
+    request: stackBody,
+    content: json('StackCheck'),
   },
   {
     id: 'noteBuild',

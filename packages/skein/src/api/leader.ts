@@ -18,7 +18,7 @@ const notLeader = 'skein-not-leader';
 
 /** Requests that only concern the cluster. The leader accepts no others from managers. */
 const clusterPath =
-  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|rebalance|swarm\/(network|remote-containers)))$/;
+  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|rebalance|stacks\/check|swarm\/(network|remote-containers)))$/;
 /** These also have answers without a leader: a host has networks of its own. */
 const mixedPath = /^\/networks(\/.*)?$/;
 

@@ -9,6 +9,7 @@ import { pathParameter } from '../parameters.ts';
 import { checkBody } from '../routes/cluster-volumes.ts';
 import { labelsBody } from '../routes/network-growth.ts';
 import { findNetwork } from '../routes/networks.ts';
+import { stackBody } from '../routes/stacks.ts';
 import { decodeBody, decodeOwnBody } from '../schema.ts';
 import type { Call, Engine, Route } from '../types.ts';
 import { checkNetwork, checkService, checkSettings } from './deployable.ts';
@@ -79,6 +80,10 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
   };
   const checkWritten = async (call: Call) =>
     checkService(control(), role, serviceSpec.decode(await call.json(), 'ServiceSpec'));
+  const checkPlanned = (specs: readonly object[]): void => {
+    for (const spec of specs)
+      control().store.view((tx) => checkSettings(tx, role, serviceSpec.decode(spec, 'ServiceSpec')));
+  };
   return {
     'GET /services': only<api.Service>(({ Spec }) => isOwn(role, Spec?.Labels)),
     'GET /services/:id': ofOwn,
@@ -99,10 +104,13 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
     'GET /tasks/:id': ofOwnTask,
     'GET /tasks/:id/logs': ofOwnTask,
     'POST /skein/volumes/check': {
+      check: async (call) => checkPlanned(decodeOwnBody(checkBody, await call.json()).Services),
+    },
+    'POST /skein/stacks/check': {
       check: async (call) => {
-        const { Services } = decodeOwnBody(checkBody, await call.json());
-        for (const spec of Services)
-          control().store.view((tx) => checkSettings(tx, role, serviceSpec.decode(spec, 'ServiceSpec')));
+        const { Services, Replaced } = decodeOwnBody(stackBody, await call.json());
+        checkPlanned(Object.values(Services));
+        for (const id of Replaced) requireOwn(role, 'service', control().findService(id).spec?.annotations);
       },
     },
   };

@@ -20,6 +20,7 @@ import { policyRoutes } from './policy.ts';
 import { reachRoutes } from './reach.ts';
 import { secretRoutes } from './secrets.ts';
 import { serviceRoutes } from './services.ts';
+import { stackRoutes } from './stacks.ts';
 import { swarmRoutes } from './swarm.ts';
 import { systemRoutes } from './system.ts';
 import { taskRoutes } from './tasks.ts';
@@ -49,6 +50,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...volumeRoutes(engine),
     ...pluginRoutes(engine),
     ...clusterVolumeRoutes(engine),
+    ...stackRoutes(engine),
     ...clusterDiskRoutes(engine),
     ...diagnosisRoutes(engine),
     ...trafficRoutes(engine),

@@ -160,3 +160,16 @@ export type Task = Meta &
     Volumes: { ID: string; Source: string; Target: string }[];
     JobIteration: { Index: Int64 };
   }>;
+
+/** Skein's own: the requests of a deployment, by their keys in the stack's file. */
+export interface StackObjects {
+  Networks: Record<string, object>;
+  Services: Record<string, object>;
+  /** The IDs of the services that it updates or removes. */
+  Replaced: string[];
+}
+
+export interface StackCheck {
+  /** The first refusal of each object. */
+  Errors: string[];
+}

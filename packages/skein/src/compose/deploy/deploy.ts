@@ -2,11 +2,11 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import { checkServices, refuseMistakes } from '../convert/check.ts';
-import { checkAsManager, type Deployed } from '../convert/manager-checks.ts';
 import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
-import { labelled, nameOf, stackOf } from '../stack-objects.ts';
+import { labelled, nameOf } from '../stack-objects.ts';
 import { BuiltImages, withoutBuildSecrets } from './build.ts';
+import { checkWithManager } from './check.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
 import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
@@ -35,8 +35,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   if (written.mistakes.length > 0 && (await labelled(target.client, '/services', written.name)).length === 0)
     refuseMistakes(written);
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
-  if (options.compose || target.isDryRun)
-    checkAsManager(withoutBuildSecrets(written), await deployedOf(target, written, options));
+  if (options.compose || target.isDryRun) await checkWithManager(target.client, withoutBuildSecrets(written), options);
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
@@ -59,25 +58,6 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   else await deployAtOnce(target, plan, options);
   await secrets.removeUnused();
   await configs.removeUnused();
-}
-
-async function deployedOf(
-  { client }: Target,
-  stack: Stack,
-  { prune: prunes, compose }: DeployOptions,
-): Promise<Deployed> {
-  const names = async (path: '/networks' | '/secrets' | '/configs') => new Set((await client.list(path)).map(nameOf));
-  const all = await client.list('/services');
-  const services = all.filter((service) => stackOf(service) === stack.name);
-  const written = new Set(Object.keys(stack.services).map((key) => serviceName(stack.name, key)));
-  return {
-    services,
-    others: all.filter((service) => !services.includes(service) || !(prunes || written.has(nameOf(service)))),
-    networks: await names('/networks'),
-    secrets: await names('/secrets'),
-    configs: await names('/configs'),
-    allowsEmptyFiles: compose,
-  };
 }
 
 async function prune(target: Target, { name, services, inactive }: Stack): Promise<void> {

@@ -1,16 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { EngineClient } from '../../base/engine-api/index.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
 import { ProjectFolder } from '../testing.ts';
-import { checkAsManager } from './manager-checks.ts';
+import { checkWithManager } from './check.ts';
 
 const others = [
   { ID: 'id', Spec: { Name: 'proxy', EndpointSpec: { Ports: [{ TargetPort: 1, PublishedPort: 443 }] } } },
 ];
 
-async function checked(text: string) {
+const failing = (status: number) => (): Promise<object> => Promise.reject(new EngineError(status, 'no'));
+
+async function checked(text: string, post = failing(404)) {
   using folder = new ProjectFolder({ 'compose.yaml': text, empty: '' });
   const { stack, effect } = await folder.load([], { compose: true });
-  checkAsManager(stack, { services: [], others, networks: new Set(), secrets: new Set(), configs: new Set() });
+  const list = async (path: string) => (path === '/services' ? others : []);
+  await checkWithManager({ list, post } as unknown as EngineClient, stack, { prune: false });
   return effect;
 }
 
@@ -24,7 +29,7 @@ test('names that only Compose allows become valid, stay apart, and remain aliase
   for (const key of keys) assert.deepEqual(effect.services[key]?.TaskTemplate?.Networks, [{ Target, Aliases: [key] }]);
 });
 
-test('what a manager would refuse is refused without one', async () => {
+test('the client checks for a manager that cannot', async () => {
   const cases: [string, RegExp][] = [
     ['services: {a: {image: i, ports: ["443:443"]}}', /port '443' is already in use by service 'proxy'/],
     ['services: {a: {image: i, mem_limit: 1m}}', /service a: invalid memory value/],
@@ -33,4 +38,15 @@ test('what a manager would refuse is refused without one', async () => {
     ['{services: {a: {image: i, secrets: [s]}}, secrets: {s: {file: empty}}}', /secret s: secret data must be/],
   ];
   for (const [text, error] of cases) await assert.rejects(checked(text), error);
+});
+
+test("a manager's verdict counts, also where the client would decide otherwise", async () => {
+  const small = 'services: {a: {image: i, mem_limit: 1m}}';
+  await checked(small, async () => ({ Errors: [] }));
+  await assert.rejects(
+    checked('services: {a: {image: i}}', async () => ({ Errors: ['one', 'two'] })),
+    /one\ntwo/,
+  );
+  await assert.rejects(checked(small, failing(503)), /daemon: no/);
+  await assert.rejects(checked(small, failing(403)), /invalid memory value/);
 });

@@ -1,0 +1,37 @@
+/** Asks the manager whether it would accept a stack. For dockerd and earlier releases, the client runs the same checks. */
+import { fromListed, stackErrors } from '../../api/stack-check.ts';
+import type { EngineClient, Service } from '../../base/engine-api/index.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
+import { errorsOfFiles, objectsOf, refuseErrors } from '../convert/manager-checks.ts';
+import { serviceName } from '../convert/scope.ts';
+import type { Stack } from '../read/load.ts';
+import { nameOf, stackOf } from '../stack-objects.ts';
+
+/** The manager lacks the route, or docker.sock, a proxy or a role does not pass it on. */
+const unserved = [403, 404, 405];
+
+/** @throws CommandError in the manager's words. */
+export async function checkWithManager(
+  client: EngineClient,
+  stack: Stack,
+  { prune, compose }: { readonly prune: boolean; readonly compose?: boolean },
+): Promise<void> {
+  const names = async (path: '/networks' | '/secrets' | '/configs') => new Set((await client.list(path)).map(nameOf));
+  const services = await client.list('/services');
+  const written = new Set(Object.keys(stack.services).map((key) => serviceName(stack.name, key)));
+  const isWritten = (service: Service): boolean => written.has(nameOf(service));
+  const replaced = services.filter((service) => stackOf(service) === stack.name && (prune || isWritten(service)));
+  const body = { ...objectsOf(stack, await names('/networks')), Replaced: replaced.map(({ ID }) => ID ?? '') };
+  const { Errors } = await client.post('/skein/stacks/check', { body }).catch((error: unknown) => {
+    if (!(error instanceof EngineError && unserved.includes(error.status))) throw error;
+    const existing = services.map((service) => fromListed(service, isWritten(service)));
+    return { Errors: stackErrors(body, existing) };
+  });
+  refuseErrors(Errors);
+
+  // A dry run sends no secret. An empty file keeps the data that exists.
+  const files = { secret: await names('/secrets'), config: await names('/configs') };
+  refuseErrors(
+    errorsOfFiles(stack, (kind, { Data, Name }) => Boolean(Data) || !(compose || files[kind].has(Name ?? ''))),
+  );
+}
