@@ -1,4 +1,4 @@
-/** What people wait for every day: images, logs, and large streams of `exec` and `cp`. Docker's client runs each command on a worker. */
+/** Everyday commands: images, logs, and large streams of `exec` and `cp`. Docker's client runs each command on a worker. */
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

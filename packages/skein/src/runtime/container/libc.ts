@@ -6,6 +6,7 @@ import koffi from 'koffi';
 const library = koffi.load(null);
 const functions = {
   mkfifo: library.func('int mkfifo(const char *path, uint32_t mode)'),
+  fcntl: library.func('int fcntl(int file, int command, int argument)'),
   lgetxattr: library.func('long lgetxattr(const char *path, const char *name, void *value, size_t size)'),
   mount: library.func(
     'int mount(const char *source, const char *target, const char *type, ulong flags, const char *data)',
@@ -39,6 +40,14 @@ const noFollow = 8;
 /** @throws Error with the system's code. */
 export function mkfifo(path: string, mode: number): void {
   check(functions.mkfifo(path, mode), `mkfifo ${path}`);
+}
+
+/** linux/fcntl.h: F_SETPIPE_SZ. */
+const setPipeSize = 1031;
+
+/** Asks for a larger pipe. If the kernel refuses, the pipe keeps its size. */
+export function widenPipe(pipe: number, bytes: number): void {
+  functions.fcntl(pipe, setPipeSize, bytes);
 }
 
 /** @param mode with the file's type. @throws Error with the system's code. */

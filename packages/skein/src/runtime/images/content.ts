@@ -1,5 +1,5 @@
 /** Blobs and layers in containerd: writes them under a lease, verifies them, and unpacks layers into snapshots. */
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
@@ -128,6 +128,8 @@ async function* requests(
     yield create(WriteContentRequestSchema, { ...common, action: WriteAction.WRITE, offset, data });
     offset += BigInt(data.length);
   }
+  // The answer has the digest, so the daemon need not compute it too. The commit of an existing blob gets no answer.
+  if (!common.expected) yield create(WriteContentRequestSchema, { ...common, action: WriteAction.STAT });
   yield create(WriteContentRequestSchema, { ...common, action: WriteAction.COMMIT, offset, labels });
 }
 
@@ -146,11 +148,10 @@ export async function writeBlob(
 ): Promise<{ digest: string; size: number; head: Uint8Array }> {
   const common = { ref: `skein-${randomUUID()}`, expected: blob.digest ?? '', total: BigInt(blob.size ?? 0) };
   const labels = blob.labels ?? {};
-  const hash = createHash('sha256');
+  let digest = common.expected;
   let size = 0;
   let head = Buffer.alloc(0);
   const seen = (chunk: Uint8Array): void => {
-    if (!blob.digest) hash.update(chunk);
     size += chunk.length;
     if (head.length < headBytes) head = Buffer.concat([head, chunk.subarray(0, headBytes - head.length)]);
   };
@@ -158,9 +159,8 @@ export async function writeBlob(
   try {
     // A slow source may take hours. Registries limit how long they are silent (`Transport`).
     const options = { ...lease.options, ...noTimeout, ...(signal && { signal }) };
-    for await (const _ of containerd.content.write(requests(common, source, labels, seen), options)) {
-      // Reads to the end: the last response answers the commit.
-    }
+    for await (const answer of containerd.content.write(requests(common, source, labels, seen), options))
+      if (answer.action !== WriteAction.WRITE) digest ||= answer.digest;
   } catch (error) {
     exists = isAlreadyExists(error);
     if (!exists) {
@@ -168,7 +168,7 @@ export async function writeBlob(
       throw fromContainerd(error);
     }
   }
-  const digest = blob.digest || `sha256:${hash.digest('hex')}`;
+  if (!digest) throw new SkeinError('Internal', 'containerd has not told the digest of a blob');
   if (exists) await keepExisting(containerd, lease, digest, labels);
   return { digest, size: exists && blob.size !== undefined ? blob.size : size, head };
 }

@@ -202,7 +202,7 @@ export class ContainerExecs implements Execs {
       const { Tty } = exec.spec;
       const isRead = wanted.output || Tty;
       const fifos = await makeFifos(directory, { stdin: wanted.stdin, stdout: isRead, stderr: isRead && !Tty });
-      streams = await openFifos(fifos);
+      streams = await openFifos(fifos, !Tty);
       await tasks.exec({
         containerId,
         execId: exec.id,

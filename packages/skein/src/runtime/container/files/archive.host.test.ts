@@ -12,6 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { createGzip } from 'node:zlib';
 import { type Header, pack } from 'tar-stream';
@@ -104,4 +105,19 @@ test('an archive that lacks a file is an error, and has no end marker', async (t
   };
   await assert.rejects(readArchive(root, '/vanished', count, t.signal), /could not read all files: .*vanished/);
   assert.equal(length, 0);
+});
+
+test("an archive ends after its two empty blocks, as Go's do, also if its file has only zeros", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'skein-archive-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  await using root = await RootDirectory.open(folder);
+  for (const size of [0, 1, 64_000, 64_001, 65_024, 1_000_000]) {
+    writeFileSync(join(folder, 'zeros'), Buffer.alloc(size));
+    let length = 0;
+    const measure = async (archive: Readable) => {
+      ({ length } = await buffer(archive));
+    };
+    await readArchive(root, '/zeros', measure, t.signal);
+    assert.equal(length, (Math.ceil(size / 512) + 3) * 512, `of ${size} bytes`);
+  }
 });

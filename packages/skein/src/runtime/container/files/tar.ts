@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import type { FileHandle } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { SkeinError } from '../../../base/index.ts';
+import { HeaderWalk } from './padding.ts';
 
 /** Exit code of tar(1) for files that changed or vanished meanwhile. That is not an error, because the container may run. */
 const filesChanged = 1;
@@ -36,8 +37,10 @@ export async function sendTar(
   );
   async function* chunks(): AsyncGenerator<Buffer> {
     const held: Buffer[] = [];
+    const walk = new HeaderWalk();
     let heldBytes = 0;
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
+      walk.add(chunk);
       held.push(chunk);
       heldBytes += chunk.length;
       for (let [first] = held; first && heldBytes - first.length >= endBytes; [first] = held) {
@@ -47,7 +50,11 @@ export async function sendTar(
       }
     }
     const reason = await failure;
-    if (reason === undefined) yield* held;
+    // In `docker cp … - | tar x`, tar may exit at the end, and padding would then kill the client. Only zeros are ever cut.
+    const rest = Buffer.concat(held);
+    const keptBytes = walk.end - (walk.position - heldBytes);
+    const isPadded = keptBytes > 0 && rest.subarray(keptBytes).every((byte) => byte === 0);
+    if (reason === undefined) yield isPadded ? rest.subarray(0, keptBytes) : rest;
     else if (!signal.aborted) throw new SkeinError('Internal', `could not read all files: ${reason}`);
   }
   const archive = Readable.from(chunks(), { objectMode: false });

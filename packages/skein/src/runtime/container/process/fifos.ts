@@ -7,11 +7,13 @@ import { mkdir, rm } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { mkfifo } from '../libc.ts';
+import { mkfifo, widenPipe } from '../libc.ts';
 import type { ProcessStreams } from '../types.ts';
 
 const openFd = promisify(openCallback);
 const fifoMode = 0o600;
+/** Larger pipes save switches between processes. But they count against root's 64 MB, which containers share (pipe(7)). */
+const bulkPipeBytes = 256 * 1024;
 /** How long a shim waits for a reader of a process's output, in milliseconds (containerd pkg/process). */
 const shimWaitMs = 30_000;
 /** Directory for the pipes of the main process, in a container's run directory. */
@@ -80,22 +82,24 @@ export async function endOutput({ stdout, stderr }: FifoPaths): Promise<void> {
 }
 
 /** Does not wait for a writer. Ends when the last writer closes the pipe. */
-async function openReader(path: string): Promise<Socket> {
+async function openReader(path: string, isBulk = false): Promise<Socket> {
   const fd = await openFd(path, readOnly);
+  if (isBulk) widenPipe(fd, bulkPipeBytes);
   return new Socket({ fd, readable: true, writable: false });
 }
 
 /** Opens the pipe for both directions, because Linux then does not wait for a reader (fifo(7)). */
-async function openWriter(path: string): Promise<Socket> {
+async function openWriter(path: string, isBulk = false): Promise<Socket> {
   const fd = await openFd(path, readAndWrite);
+  if (isBulk) widenPipe(fd, bulkPipeBytes);
   return new Socket({ fd, readable: false, writable: true });
 }
 
-/** @returns the daemon's ends, owned by the caller. */
-export async function openFifos(paths: FifoPaths): Promise<ProcessStreams> {
+/** @param isBulk whether input and output may be large, such as a dump. @returns the daemon's ends, owned by the caller. */
+export async function openFifos(paths: FifoPaths, isBulk = false): Promise<ProcessStreams> {
   return {
-    stdin: paths.stdin === '' ? undefined : await openWriter(paths.stdin),
-    stdout: paths.stdout === '' ? ended() : await openReader(paths.stdout),
+    stdin: paths.stdin === '' ? undefined : await openWriter(paths.stdin, isBulk),
+    stdout: paths.stdout === '' ? ended() : await openReader(paths.stdout, isBulk),
     stderr: paths.stderr === '' ? undefined : await openReader(paths.stderr),
   };
 }
