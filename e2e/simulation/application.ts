@@ -36,12 +36,20 @@ export function specOf(
   } as ServiceSpec);
 }
 
+/** It leaves a dead host without its volume. */
+export const cache = (): ServiceSpec =>
+  specOf('cache', 1, {
+    labels: { 'skein.failover': 'fast' },
+    container: { mounts: [{ type: Mount_Type.VOLUME, source: 'scratch', target: '/data' }] },
+  });
+
 export const application = (startsFirst: boolean): ServiceSpec[] => [
   // Users never change these two. The tasks of the first one look for the other services.
   specOf('client', 0, { mode: { case: 'global', value: {} } }),
   specOf('steady', 2),
   specOf('web', 3, { startsFirst, container: { healthcheck: { test: ['CMD', 'true'] } } }),
   specOf('db', 1, { container: { mounts: [{ type: Mount_Type.VOLUME, source: volume, target: '/data' }] } }),
+  cache(),
   specOf('ledger', 1, {
     startsFirst,
     container: {

@@ -15,7 +15,7 @@ import {
   NodeRole,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
-import { specOf, volume } from './application.ts';
+import { cache, specOf, volume } from './application.ts';
 import type { Host } from './host.ts';
 import { User } from './user.ts';
 
@@ -42,9 +42,21 @@ export class Commands extends User {
       await this.updateService(`update --image ${image}`, 'web', (spec) => setImage(spec, image));
     },
     rollback: () => this.updateService('rollback', 'web', () => {}, 'previous'),
-    scale: async () => {
-      const replicas = BigInt(this.world.dice.between(1, 5));
-      await this.updateService(`scale ${replicas}`, 'web', ({ mode }) => Object.assign(mode.value ?? {}, { replicas }));
+    scale: () => this.#scale('web', this.world.dice.between(1, 5)),
+    'stop and start': async () => {
+      const name = this.#pickWriter();
+      await this.#scale(name, 0);
+      await this.#wait();
+      await this.insist(() => this.#scale(name, 1));
+    },
+    'create again': async () => {
+      await this.ask('service rm cache', (control) => control.removeService(control.findService('cache').id));
+      await this.insist(() =>
+        this.ask('service create cache', (control) => {
+          const services = control.store.view((tx) => tx.list('service'));
+          return services.some(({ spec }) => spec?.annotations?.name === 'cache') || control.createService(cache());
+        }),
+      );
     },
     'create and remove': async () => {
       const name = `brief${++this.#number}`;
@@ -53,22 +65,22 @@ export class Commands extends User {
       await this.ask(`service rm ${name}`, (control) => control.removeService(control.findService(name).id));
     },
     'restart the database': () =>
-      this.updateService('update --force', this.world.dice.chance(0.5) ? 'db' : 'ledger', ({ task }) =>
+      this.updateService('update --force', this.#pickWriter(), ({ task }) =>
         Object.assign(task ?? {}, { forceUpdate: BigInt(++this.#number) }),
       ),
-    drain: () =>
-      this.#withNode(async (host) => {
+    drain: (wanted?: Host) =>
+      this.#withNode(wanted, async (host) => {
         using _drained = host.trouble('user');
         await this.updateNode('drain', host, { availability: NodeSpec_Availability.DRAIN });
         await this.#wait();
         await this.insist(() => this.updateNode('activate', host, { availability: NodeSpec_Availability.ACTIVE }));
       }),
-    'change a role': () => this.#withNode((host) => this.#changeRole(host)),
-    'leave and join': () => this.#withNode((host) => this.#leaveAndJoin(host)),
+    'change a role': (wanted?: Host) => this.#withNode(wanted, (host) => this.#changeRole(host)),
+    'leave and join': (wanted?: Host) => this.#withNode(wanted, (host) => this.#leaveAndJoin(host)),
     'rotate the root': () => this.#rotate(),
     'change the lock': () => this.#changeLock(),
-    'move the volume': () =>
-      this.#withNode(async ({ name, nodeId: Node }) => {
+    'move the volume': (wanted?: Host) =>
+      this.#withNode(wanted, async ({ name, nodeId: Node }) => {
         await this.ask(`volume move ${volume} ${name}`, ({ volumes }, signal) =>
           volumes.startMove({ Volume: volume, Node, From: '' }, signal),
         );
@@ -80,7 +92,7 @@ export class Commands extends User {
         (control) => control.changeNetwork({ wireguard, port, addressPools: [] }),
       );
     },
-  } satisfies Record<string, () => Promise<unknown>>;
+  } satisfies Record<string, (wanted?: Host) => Promise<unknown>>;
 
   /** @returns whether a manager has answered. */
   async readConfigs(): Promise<boolean> {
@@ -93,13 +105,24 @@ export class Commands extends User {
     return found !== undefined;
   }
 
+  #pickWriter(): string {
+    return this.world.dice.pick(['db', 'ledger', 'cache']) ?? '';
+  }
+
+  #scale(name: string, count: number): Promise<{ result: unknown } | undefined> {
+    return this.updateService(`scale ${count}`, name, ({ mode }) =>
+      Object.assign(mode.value ?? {}, { replicas: BigInt(count) }),
+    );
+  }
+
   #wait(): Promise<void> {
     return sleep(this.world.dice.span(100, 30_000));
   }
 
   /** The first host stays a manager, so that the others can always find one. */
-  async #withNode(command: (host: Host) => Promise<void>): Promise<void> {
-    const host = this.world.dice.pick(this.world.hosts.slice(1).filter((each) => !this.#busy.has(each)));
+  async #withNode(wanted: Host | undefined, command: (host: Host) => Promise<void>): Promise<void> {
+    const free = this.world.hosts.slice(1).filter((each) => !this.#busy.has(each));
+    const host = free.find((each) => each === wanted) ?? this.world.dice.pick(free);
     if (host === undefined) return;
     this.#busy.add(host);
     await command(host);
@@ -113,7 +136,7 @@ export class Commands extends User {
       const desiredRole = isPromotion ? NodeRole.MANAGER : NodeRole.WORKER;
       if (!(await this.updateNode(isPromotion ? 'promote' : 'demote', host, { desiredRole }))) return;
       if (dice.chance(0.5)) break;
-      await sleep(dice.between(0, 3_000));
+      await sleep(dice.chance(0.7) ? dice.between(0, 1_500) : dice.span(1, 30_000));
     }
     if (isPromotion) await this.expect(() => !host.manager && `${host.name} is not a manager`, 90_000);
     else await this.expect(() => hasManagerFiles(host) && `${host.name} has the files of a manager`, 30_000);

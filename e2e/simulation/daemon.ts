@@ -23,6 +23,8 @@ const namespaceDirectory = '/run/skein/netns';
 
 export interface Daemon {
   readonly node: SwarmNode;
+  /** Undefined until it is in a swarm. */
+  view(): ClusterNetwork['view'] | undefined;
   /** Like SIGTERM. */
   stop(options: { isRestart: boolean }): Promise<void>;
 }
@@ -58,6 +60,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
   await network.adopt(new Set(withNetwork.map(({ id }) => id)));
 
   let isRestarting = false;
+  let view: ClusterNetwork['view'] | undefined;
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys }) => {
     const cluster = new ClusterNetwork({
       ...networking,
@@ -66,6 +69,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
       wireguardKeys,
       announcement: { meta: nodeId },
     });
+    view = cluster.view;
     const executor = new ContainerExecutor({
       ...{ nodeId, runtime, network, cluster, tlsInfo, logger },
       hostname: kernel.machine.name,
@@ -99,6 +103,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
   if (node.status().localNodeState === 'inactive') for (const part of [discovery, balancer]) part.leaveCluster();
   return {
     node,
+    view: () => view,
     stop: ({ isRestart }) => {
       isRestarting = isRestart;
       return parts.disposeAsync();

@@ -2,9 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Host, TroubleKind } from './host.ts';
 import type { Damage, Machine } from './platform/machine.ts';
+import { User } from './user.ts';
 import type { World } from './world.ts';
 
-type Fault = (world: World, host: Host, note: (text: string) => void) => Promise<void> | void;
+type Fault = (world: World, host: Host, note: (text: string) => void, ms: number) => Promise<void> | void;
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 /** Most faults end before anything gives up, and some outlast every grace. */
@@ -19,10 +20,10 @@ async function during(hosts: readonly Host[], kind: TroubleKind, ms: number): Pr
 /** Damages all wires of a host or one of them, in one direction or both. */
 const damaging =
   (draw: (world: World) => Omit<Damage, 'affects'>): Fault =>
-  async (world, host, note) => {
+  async (world, host, note, ms) => {
     const { dice, network, hosts } = world;
     const other = dice.chance(0.3) ? dice.pick(hosts.filter((each) => each !== host)) : undefined;
-    const [direction, ms] = [dice.pick(['to', 'from', 'to and from', 'to and from']) ?? '', lengthOf(world)];
+    const direction = dice.pick(['to', 'from', 'to and from', 'to and from']) ?? '';
     const joins = (near: Machine, far: Machine): boolean => near === host.machine && (other?.machine ?? far) === far;
     const damage = {
       ...draw(world),
@@ -42,57 +43,103 @@ function restart(world: World, host: Host, note: (text: string) => void): void {
   host.stop({ isRestart, downMs });
 }
 
+/** A promotion takes about 60 changes of files. */
+const mostChanges = 70;
+
+/** Waits a while for one of the host's next changes of a file. @returns whether `act` has run before it. */
+async function atAWrite(world: World, { disk }: Host, act: () => void): Promise<boolean> {
+  let left = world.dice.between(1, world.dice.chance(0.25) ? 10 : mostChanges);
+  disk.beforeChange = () => --left === 0 && act();
+  await world.until(() => left > 0 && 'it writes too little', 5_000);
+  disk.beforeChange = undefined;
+  return left <= 0;
+}
+
 export const faults = {
-  kill(world, host, note) {
-    const downMs = lengthOf(world);
+  kill(_, host, note, downMs) {
     note(`is killed for ${seconds(downMs)}`);
     host.kill(downMs);
   },
 
-  async 'crash at a commit'(world, host, note) {
-    const [losesPower, downMs] = [world.dice.chance(0.3), lengthOf(world)];
-    let left = world.dice.span(1, 30);
-    host.disk.beforeChange = () => {
-      if (--left > 0) return;
+  async 'crash at a commit'(world, host, note, downMs) {
+    const losesPower = world.dice.chance(0.3);
+    await atAWrite(world, host, () => {
       note(`${losesPower ? 'loses its power' : 'is killed'} during a write, for ${seconds(downMs)}`);
       if (!losesPower) return host.kill(downMs);
       const trouble = host.trouble('host');
       world.scheduler.after(downMs, () => trouble[Symbol.dispose]());
       host.cutPower(downMs);
-    };
-    await sleep(30_000);
-    host.disk.beforeChange = undefined;
+    });
+  },
+
+  async 'disk fills at a write'(world, host, note, ms) {
+    using troubles = new DisposableStack();
+    const hasFilled = await atAWrite(world, host, () => {
+      note(`has a full disk from this write on, for ${seconds(ms)}`);
+      troubles.use(host.trouble('disk'));
+      host.disk.isFull = true;
+    });
+    if (!hasFilled) return;
+    await sleep(ms);
+    host.disk.isFull = false;
   },
 
   restart: (world, host) => restart(world, host, (text) => world.history.note(text)),
+
+  async 'crash loop'(world, host, note) {
+    const { dice } = world;
+    host.stop({ isRestart: dice.chance(0.8), downMs: dice.between(300, 5_000) });
+    note('restarts');
+    for (let left = dice.between(1, 4); left > 0; left--) {
+      for (const end = world.now + 30_000; !host.daemon?.view()?.report() && world.now < end; ) await sleep(1);
+      await sleep(dice.span(1, dice.chance(0.7) ? 10 : 1_000));
+      note('is killed soon after its start');
+      host.kill(dice.span(100, 2_000));
+    }
+  },
 
   upgrade(world) {
     for (const host of world.hosts) restart(world, host, (text) => world.history.note(text));
   },
 
-  async pause(world, host, note) {
-    const [ms, { process, machine }] = [lengthOf(world), host];
+  async pause(world, host, note, ms) {
+    const { process, machine } = host;
     const paused = world.dice.chance(0.5) ? [...machine.processes] : [process ?? []].flat();
     note(`pauses ${paused.length > 1 ? 'its daemon and etcd' : 'its daemon'} for ${seconds(ms)}`);
     for (const each of paused) each.pausedUntil = Math.max(each.pausedUntil, world.now + ms);
     await during([host], 'away', ms);
   },
 
-  async 'power cut'(world, host, note) {
-    const ms = 5_000 + lengthOf(world);
+  async 'power cut'(_, host, note, offMs) {
+    const ms = 5_000 + offMs;
     note(`loses its power for ${seconds(ms)}`);
     host.cutPower(ms);
     await during([host], 'host', ms);
   },
 
+  async watchdog(world, host, note, ms) {
+    const [hangsMs, offMs] = [world.dice.between(10_000, 30_000), 15_000 + ms];
+    note(`hangs for ${seconds(hangsMs)}, and then is off for ${seconds(offMs)}`);
+    for (const each of host.machine.processes) each.pausedUntil = Math.max(each.pausedUntil, world.now + hangsMs);
+    await during([host], 'away', hangsMs);
+    host.cutPower(offMs);
+    await during([host], 'host', offMs);
+  },
+
   /** The first host keeps its address, so that the others can always find a manager. */
   async 'new address'(world, host, note) {
     if (host === world.hosts[0]) return;
-    const [{ machine }, downMs] = [host, world.dice.chance(0.5) ? world.dice.span(1_000, 60_000) : 0];
+    const [{ machine }, downMs] = [host, world.dice.chance(0.3) ? world.dice.span(1_000, 60_000) : 0];
     machine.address = machine.address.replace(/\d+$/, (last) => String((Number(last) % 250) + 1));
     note(`gets the address ${machine.address}${downMs > 0 ? ` in a reboot of ${seconds(downMs)}` : ''}`);
     if (downMs > 0) host.cutPower(downMs);
-    // The daemon notices within ten seconds.
+    else if (world.dice.chance(0.6)) {
+      const change = { advertiseAddress: 'eth0', dataPathAddress: '', managerAddress: '' };
+      void new User(world).attempt(`${host.name} is told its address`, () =>
+        host.call((node) => node.changeAddress(change)),
+      );
+    }
+    // Otherwise the daemon notices within ten seconds.
     await during([host], 'host', downMs + 10_000);
   },
 
@@ -100,25 +147,24 @@ export const faults = {
   loss: damaging(({ dice }) => ({ loss: dice.between(1, 50) / 100, delayMs: 0 })),
   delay: damaging(({ dice }) => ({ loss: 0, delayMs: dice.span(20, 2_000) })),
 
-  async 'clock jump'(world, host, note) {
-    const [byMs, ms] = [world.dice.span(500, 600_000) * (world.dice.chance(0.5) ? 1 : -1), lengthOf(world)];
+  async 'clock jump'(world, host, note, ms) {
+    const byMs = world.dice.span(500, 600_000) * (world.dice.chance(0.5) ? 1 : -1);
     note(`sets its clock by ${seconds(byMs)} for ${seconds(ms)}`);
     host.machine.clockErrorMs += byMs;
     await during([host], 'clock', ms);
     host.machine.clockErrorMs -= byMs;
   },
 
-  async overload(world, host, note) {
-    const [eventMs, ms] = [world.dice.span(2, 30), lengthOf(world)];
+  async overload(world, host, note, ms) {
+    const eventMs = world.dice.span(2, 30);
     note(`takes up to ${eventMs} ms more for each event, for ${seconds(ms)}`);
     host.machine.eventMs += eventMs;
     await during([host], 'slow', ms);
     host.machine.eventMs -= eventMs;
   },
 
-  async 'full disk'(world, host, note) {
+  async 'full disk'(_, host, note, ms) {
     if (host.disk.isFull) return;
-    const ms = lengthOf(world);
     note(`has a full disk for ${seconds(ms)}`);
     host.disk.isFull = true;
     await during([host], 'disk', ms);
@@ -126,10 +172,18 @@ export const faults = {
   },
 } satisfies Record<string, Fault>;
 
-export async function inject(world: World, name: keyof typeof faults): Promise<void> {
+export async function inject(
+  world: World,
+  name: keyof typeof faults,
+  victim?: Host,
+  ms = lengthOf(world),
+): Promise<void> {
   // The leader is the most interesting victim.
-  const host = (world.dice.chance(0.25) && world.hosts.find(({ leads }) => leads)) || world.dice.pick(world.hosts);
+  const host =
+    (world.dice.chance(victim ? 0.15 : 0.25) && world.hosts.find(({ leads }) => leads)) ||
+    victim ||
+    world.dice.pick(world.hosts);
   if (host === undefined) return;
   world.count(`fault: ${name}`);
-  await (faults[name] as Fault)(world, host, (text) => world.history.note(`${host.name} ${text}`));
+  await (faults[name] as Fault)(world, host, (text) => world.history.note(`${host.name} ${text}`), ms);
 }

@@ -19,12 +19,13 @@ export const oldFaults: Record<string, readonly [file: string, fixed: string, br
   '8d1e05fb': [membership, ', demoted.signal]', ']'],
   '1e6a32d6': [membership, 'return !hasManager && existsSync(this.#managerDirectory);', 'return false;'],
   '8df02cf5': [membership, "hasVote(this.#managerDirectory) ? 'resume' : 'join'", "'join'"],
-  '6b4c0090': ['skein/src/swarm/replication/group.ts', ' && !isForsaken', ''],
   c994b1a9: [
     'skein/src/swarm/manager/orchestrator/orchestrator.ts',
     ' || after?.hostAnswers !== before?.hostAnswers',
     '',
   ],
+  // The search has never found these two, so the test tries them last.
+  '6b4c0090': ['skein/src/swarm/replication/group.ts', ' && !isForsaken', ''],
   '8f68c477': [
     'skein/src/swarm/manager/volumes/tidy-up.ts',
     'const target = answerOf(move.to);',

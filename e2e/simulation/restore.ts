@@ -27,6 +27,10 @@ function removePluginUsers(world: World): string | false {
 export async function restoreBackup(world: World, user: Commands, change: () => Promise<void>): Promise<void> {
   const [host, ...others] = world.hosts;
   if (host === undefined) throw new Error('the swarm has no host');
+  // After a failover that the backup does not know, the user would have to choose a copy.
+  await user.insist(() =>
+    user.ask('service rm cache', (control) => control.removeService(control.findService('cache').id)),
+  );
   for (const other of others.filter(({ manager }) => manager))
     await user.insist(() => user.updateNode('demote', other, { desiredRole: NodeRole.WORKER }));
   world.check(rule, await world.until(() => firstDifference(world), 60_000));

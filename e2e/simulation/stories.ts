@@ -1,4 +1,4 @@
-/** Faults that the search has found. A seed gets another meaning with each change of the code, and a story does not. */
+/** Faults that the search has found, or would rarely hit. A seed gets another meaning with each change of the code, and a story does not. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
@@ -54,6 +54,29 @@ export const stories: Record<string, Plan> = {
       world.check('the story goes as planned', !host.manager && 'node2 is not a manager');
       leader.kill(1_000);
       await sleep(15_000);
+    },
+  },
+
+  'leader-dies-when-a-job-is-due': {
+    hosts: 3,
+    managers: 3,
+    async story(world) {
+      const [lags, minuteMs] = [[0, 3, 10, 1_000], 60_000];
+      let runs = 0;
+      world.observers.push({
+        started({ service }) {
+          if (service === 'job') runs++;
+        },
+      });
+      for (const lagMs of lags) {
+        runs = 0;
+        await sleep(minuteMs - (Date.now() % minuteMs) + lagMs);
+        const leader = world.hosts.find(({ leads }) => leads);
+        world.check('the story goes as planned', !leader && 'no manager leads');
+        leader?.kill(5_000);
+        await sleep(minuteMs / 2);
+        world.check('each due time has one run', runs !== 1 && `${runs} runs after a death ${lagMs} ms later`);
+      }
     },
   },
 

@@ -4,7 +4,7 @@
  */
 import crypto from 'node:crypto';
 import type { Process } from './process.ts';
-import { replace } from './replace.ts';
+import { forbid, replace } from './replace.ts';
 
 /** PKCS#8 before the 32 bytes of a key for X25519 (RFC 8410). */
 const x25519Prefix = Buffer.from('302e020100300506032b656e04220420', 'hex');
@@ -34,6 +34,9 @@ export function installRandomness(): void {
     const key = Buffer.concat([x25519Prefix, bytesOf(process, 32)]);
     return { privateKey: crypto.createPrivateKey({ key, format: 'der', type: 'pkcs8' }) };
   });
+
+  forbid(crypto, 'randomUUID', 'randomFill', 'randomFillSync');
+  forbid(crypto.webcrypto, 'randomUUID', 'getRandomValues');
 
   const { subtle } = crypto.webcrypto;
   for (const name of ['generateKey', 'importKey', 'exportKey', 'digest', 'verify'] as const)

@@ -17,3 +17,13 @@ export function replace<Owner extends object, Arguments extends unknown[]>(
     running.process ? model({ process: running.process, real }, ...given) : real(...given);
   Object.defineProperty(owner, name, { value, configurable: true, writable: true, enumerable: true });
 }
+
+/** For clocks and random numbers without a model: a seed could not repeat a run that uses them. */
+export function forbid<Owner extends object>(owner: Owner, ...names: (keyof Owner & string)[]): void {
+  for (const name of names)
+    replace(owner, name, () => {
+      // The product would catch an error.
+      console.error(new Error(`the simulation has no model of ${name}: add one to e2e/simulation/platform`));
+      process.exit(2);
+    });
+}

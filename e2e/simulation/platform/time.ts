@@ -1,7 +1,7 @@
 /** Clocks and timers of simulated processes. */
 import timers from 'node:timers/promises';
 import { type Process, running } from './process.ts';
-import { replace } from './replace.ts';
+import { forbid, replace } from './replace.ts';
 
 const dateOf = ({ scheduler, machine }: Process): number => scheduler.clock.date() + machine.clockErrorMs;
 
@@ -51,6 +51,9 @@ export function installTime(): void {
       Reflect.construct(real, given.length === 0 && running.process ? [dateOf(running.process)] : given, target),
   });
   replace(performance, 'now', ({ process }) => process.scheduler.now - process.startedAt);
+  replace(process.hrtime, 'bigint', ({ process }) => BigInt(Math.round(process.scheduler.now * 1e6)));
+  forbid(process, 'uptime');
+  forbid(timers, 'setInterval');
   replace(performance, 'eventLoopUtilization', ({ process }) => ({ idle: process.scheduler.now, active: 0 }));
 
   for (const name of ['setTimeout', 'setInterval'] as const)

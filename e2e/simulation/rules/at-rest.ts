@@ -14,7 +14,10 @@ import { hasManagerFiles } from '../commands.ts';
 import type { Host } from '../host.ts';
 import { type Container, kernelAt } from '../kernel/kernel.ts';
 import type { World } from '../world.ts';
+import { wrongPeers } from './peers.ts';
 import { reached } from './reach.ts';
+
+export const [restRule, settleMs] = ['the swarm comes to rest', 300_000];
 
 const addressOf = ({ namespace }: Container): string => namespace?.links[0]?.address ?? '';
 const listed = (texts: Iterable<string>): string => [...texts].sort().join(', ') || 'nothing';
@@ -98,11 +101,24 @@ function* differences(world: World, tx: ReadTransaction): Generator<string> {
   if (cluster && runningChange(cluster)) yield 'the data path is still changing';
   for (const service of tx.list('service'))
     for (const text of ofService(world, tx, service)) yield `${service.spec?.annotations?.name} ${text}`;
-  for (const host of world.hosts) for (const text of leaks(world, tx, host)) yield `${host.name} ${text}`;
+  for (const host of world.hosts)
+    for (const text of [...leaks(world, tx, host), wrongPeers(world, host)]) if (text) yield `${host.name} ${text}`;
 }
 
 /** @returns the first difference between the specs and the hosts. */
 export function firstDifference(world: World): string | undefined {
   const found = world.read((tx) => differences(world, tx).next());
   return found ? found.value : 'no manager leads';
+}
+
+/** Call it when the faults have ended. @param commands those that may still run. */
+export async function comeToRest(world: World, commands: readonly Promise<unknown>[] = []): Promise<void> {
+  let hasEnded = false;
+  void Promise.all(commands).then(() => {
+    hasEnded = true;
+  });
+  await world.until(() => !world.hosts.every(({ daemon }) => daemon) && 'a daemon is away', settleMs);
+  world.history.note('the faults have ended');
+  world.check(restRule, await world.until(() => !hasEnded && 'a command does not end', settleMs));
+  world.check(restRule, await world.until(() => firstDifference(world), settleMs));
 }

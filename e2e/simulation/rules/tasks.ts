@@ -1,6 +1,10 @@
 /** Rules for the containers of tasks. */
 import type { Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
-import { TaskState, UpdateConfig_UpdateOrder } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import {
+  NodeStatus_State,
+  TaskState,
+  UpdateConfig_UpdateOrder,
+} from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { volume } from '../application.ts';
 import type { Host } from '../host.ts';
 import type { Container } from '../kernel/kernel.ts';
@@ -43,6 +47,30 @@ export function grace(world: World): Rule {
     },
     // A leader may die before its commit is reported.
     stopping: (container) => isKept(container) && world.isCalm(memoryMs) && judge(container, 'its daemon stops'),
+  };
+}
+
+/** Once a node is down and its host is off, nothing is left to wait for. */
+export function failover(world: World): Rule {
+  const limitSeconds = 10;
+  const seconds = new Map<Host, number>();
+  const strandedOn = ({ nodeId }: Host): string | undefined =>
+    world.read((tx) => {
+      if (tx.get('node', nodeId)?.status?.state !== NodeStatus_State.DOWN) return undefined;
+      const wanted = tx.tasksByNode(nodeId).filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
+      return ['steady', 'cache'].find((name) => wanted.some((task) => task.serviceAnnotations?.name === name));
+    });
+  return {
+    everySecond() {
+      for (const host of world.hosts) {
+        const isOnlyLoss = !host.machine.isOn && world.hosts.every((each) => each === host || each.troubledMs(0) === 0);
+        const service = isOnlyLoss && strandedOn(host);
+        const waited = service ? (seconds.get(host) ?? 0) + 1 : 0;
+        seconds.set(host, waited);
+        if (isOnlyLoss)
+          world.check('tasks leave a dead host', waited > limitSeconds && `${service} stays on ${host.name}`);
+      }
+    },
   };
 }
 
@@ -96,6 +124,10 @@ export function volumes(world: World): Rule {
   let last = 0;
   return {
     started(container) {
+      const [used] = container.volumes;
+      if (used === undefined) return;
+      const neighbour = container.kernel.running().find((each) => each !== container && each.volumes.includes(used));
+      world.check('a volume has one writer', neighbour && `${container.name} starts beside ${neighbour.name}`);
       if (container.service !== 'db') return;
       const rival = world.running('db').find((each) => each !== container);
       world.check(rule, rival && `${container.name} starts while ${rival.name} runs`);
