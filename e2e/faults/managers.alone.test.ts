@@ -6,13 +6,14 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { seededRandom } from '../../packages/gossip/src/simulation/seeded-random.ts';
+import { processFile } from '../../packages/skein/src/base/host/processes.ts';
 import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { type Cluster, type Outcome, pingResult } from '../support/cluster.ts';
 import type { LoadReport } from '../support/load.ts';
 import { MixedSwarm } from '../support/mixed.ts';
 import { until } from '../support/patience.ts';
 import { ManagerClients } from './managers/clients.ts';
-import { etcdCommand } from './managers/faults.ts';
+import { processesOf } from './nemesis/faults.ts';
 
 const noLeader =
   "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.";
@@ -133,7 +134,9 @@ test('a swarm with several managers', async (context) => {
     assert.match(cluster.run('node4', 'skein doctor --only nodes').stdout, /manager node1 is unreachable/);
     await lab.startDaemon('node1', ['--swarm-raft-election-tick', '5']);
     await until('node1 is back', () => /node1 Reachable/.test(managers('node1')));
-    const timeouts = ['node1', 'node2'].map((host) => /--election-timeout=(\d+)/.exec(etcdCommand(cluster, host))?.[1]);
+    const timeouts = ['node1', 'node2']
+      .flatMap((host) => processesOf(cluster, host, 'etcd'))
+      .map((pid) => /--election-timeout=(\d+)/.exec(processFile(pid, 'cmdline'))?.[1]);
     assert.deepEqual(timeouts, ['5000', '4000']);
     assert.deepEqual(await clients.differences(), []);
     for (const host of ['node1', 'node2', 'node4'])

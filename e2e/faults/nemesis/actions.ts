@@ -1,24 +1,15 @@
-/** Faults that heal by themselves, and what users do meanwhile. A seed plans a round of both. */
+/** A seed plans a round of faults and of users' commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../packages/gossip/src/simulation/seeded-random.ts';
-import {
-  allProcesses,
-  processFile,
-  processLink,
-  signalProcess,
-} from '../../../packages/skein/src/base/host/processes.ts';
 import type { Cluster } from '../../support/cluster.ts';
-import { cutPower } from '../../support/power-cut.ts';
-import { type Application, addressOf, create, hosts } from './application.ts';
+import { type Application, create, hosts } from './application.ts';
+import { faults, replacesDaemon, type Target } from './faults.ts';
 
-export interface Step {
+export interface Step extends Target {
   readonly name: string;
-  readonly id: string;
   readonly atMs: number;
-  readonly lastsMs: number;
-  /** Its subject, another host, and the host that gets the command. */
-  readonly host: string;
   readonly other: string;
+  /** The host that gets the command. */
   readonly via: string;
   readonly choice: number;
 }
@@ -38,16 +29,11 @@ export class Scene {
 
   async play(step: Step): Promise<void> {
     await sleep(step.atMs);
-    if (step.name in faults && this.#busy.has(step.host)) return;
-    await (faults[step.name] ?? operations[step.name])?.(step, this);
-  }
-
-  async without(host: string, end: () => Promise<void>, milliseconds: number): Promise<void> {
-    this.#busy.add(host);
-    await end();
-    await sleep(milliseconds);
-    await this.cluster.lab.startDaemon(host);
-    this.#busy.delete(host);
+    const { name, host } = step;
+    if (name in faults && this.#busy.has(host)) return;
+    if (replacesDaemon(name)) this.#busy.add(host);
+    await (faults[name]?.(this.cluster, step) ?? operations[name]?.(step, this));
+    if (replacesDaemon(name)) this.#busy.delete(host);
   }
 
   /** A command may fail, but it has to end. */
@@ -57,64 +43,7 @@ export class Scene {
     const { exitCode, stderr } = await this.cluster.runAsync(host, command, { timeoutMs: 600_000 });
     console.log(`  ${host}$ ${command}: ${exitCode === 0 ? 'done' : stderr.trim().split('\n').at(-1)}`);
   }
-
-  processes(host: string, name: string): number[] {
-    const own = processLink(this.cluster.lab.host(host).holder ?? 0, 'ns/mnt');
-    return allProcesses().filter(
-      (pid) => processFile(pid, 'comm') === `${name}\n` && processLink(pid, 'ns/mnt') === own,
-    );
-  }
 }
-
-const kill =
-  (name: string): Action =>
-  async ({ host }, scene) => {
-    for (const pid of scene.processes(host, name)) signalProcess(pid, 'SIGKILL');
-  };
-
-const freeze =
-  (name: string): Action =>
-  async ({ host, lastsMs }, scene) => {
-    const pids = scene.processes(host, name);
-    for (const pid of pids) signalProcess(pid, 'SIGSTOP');
-    await sleep(lastsMs);
-    for (const pid of pids) signalProcess(pid, 'SIGCONT');
-  };
-
-/** The rules are in the network between the hosts, which no power cut resets. @param pairs senders and receivers. */
-const drop =
-  (pairs: (step: Step) => readonly (readonly [string, string])[]): Action =>
-  async (step, { cluster }) => {
-    const rules = pairs(step).map(([from, to]) => `ip saddr ${addressOf(from)} ip daddr ${addressOf(to)} drop;`);
-    const table = `table bridge nemesis-${step.id}`;
-    await cluster.mustAsync('underlay', [
-      'nft',
-      `${table} { chain drops { type filter hook forward priority 0; ${rules.join(' ')} }; }`,
-    ]);
-    await sleep(step.lastsMs);
-    await cluster.mustAsync('underlay', ['nft', `delete ${table}`]);
-  };
-
-const arriving = ({ host }: Step) => hosts.filter((each) => each !== host).map((each) => [each, host] as const);
-
-const faults: Readonly<Record<string, Action>> = {
-  'kills skeind': ({ host, lastsMs }, scene) =>
-    scene.without(host, () => scene.cluster.lab.stopDaemon(host, 'SIGKILL'), lastsMs),
-  'cuts the power': ({ host, lastsMs }, scene) => scene.without(host, () => cutPower(scene.cluster, host), lastsMs),
-  ...Object.fromEntries(['etcd', 'containerd', 'skein-names'].map((name) => [`kills ${name}`, kill(name)])),
-  ...Object.fromEntries(['skeind', 'etcd', 'containerd'].map((name) => [`freezes ${name}`, freeze(name)])),
-  isolates: drop((step) =>
-    arriving(step).flatMap(
-      ([from, to]) =>
-        [
-          [from, to],
-          [to, from],
-        ] as const,
-    ),
-  ),
-  'makes deaf': drop(arriving),
-  'cuts one way': drop(({ host, other }) => [[other, host]]),
-};
 
 const say =
   (command: (step: Step, home: string) => string): Action =>

@@ -7,6 +7,7 @@ import type { Cluster } from '../../support/cluster.ts';
 import { hostState } from '../leftovers/host-state.ts';
 import type { Scene } from './actions.ts';
 import { addressOf, hosts } from './application.ts';
+import { processesOf } from './faults.ts';
 
 async function get<T>({ lab }: Cluster, host: string, path: string): Promise<T> {
   const { status, body } = await callApi(lab.host(host).paths.socket, 'GET', path);
@@ -85,7 +86,7 @@ async function assertReaches(
   const page = await cluster.runAsync('outside', `curl -fsS -m 3 http://${addressOf(host)}:8080/hostname`);
   assert.equal(page.exitCode, 0, `the published port of ${host}: ${page.stderr}`);
   const counts = ['skeind', 'etcd', 'containerd', 'skein-names', 'rsync'].map(
-    (name) => scene.processes(host, name).length,
+    (name) => processesOf(scene.cluster, host, name).length,
   );
   assert.deepEqual(counts, [1, 1, 1, 1, 0], `programs of ${host}`);
 }
@@ -105,7 +106,7 @@ export function assertNoMoreThan(before: readonly (readonly string[])[], cluster
 
 /** @returns the largest size and number of descriptors among the hosts' processes of this name. */
 export function largest(scene: Scene, name: string): { megabytes: number; descriptors: number } {
-  const pids = hosts.flatMap((host) => scene.processes(host, name));
+  const pids = hosts.flatMap((host) => processesOf(scene.cluster, host, name));
   const kilobytes = pids.map((pid) => Number(/RssAnon:\s+(\d+)/.exec(processFile(pid, 'status'))?.[1]));
   const descriptors = Math.max(...pids.map((pid) => processEntries(pid, 'fd').length));
   return { megabytes: Math.round(Math.max(...kilobytes) / 1024), descriptors };

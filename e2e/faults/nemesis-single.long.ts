@@ -1,6 +1,6 @@
 /**
- * Random faults of managers, one at a time, while clients create, change, read and delete through all of them. No acknowledged
- * write is lost, no read goes back in time, and no container restarts.
+ * The nemesis hits the managers with one fault at a time, while clients create, change, read and delete through all of them.
+ * Writes pause only briefly, none is lost, no read goes back in time, and no container restarts.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,11 +9,11 @@ import { seededRandom } from '../../packages/gossip/src/simulation/seeded-random
 import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { ManagerClients } from './managers/clients.ts';
-import { faults } from './managers/faults.ts';
+import { hosts } from './nemesis/application.ts';
+import { managerFaults as faults } from './nemesis/faults.ts';
 
 const seconds = 600;
 const seed = testSeed();
-const hosts = ['node1', 'node2', 'node3'];
 /** One that keeps to each manager, and two that change. */
 const clients = hosts.length + 2;
 /** Share of faults that hit the leader. */
@@ -51,7 +51,7 @@ test(`${seconds} s of faults, seed ${seed}`, { timeout: (seconds + 240) * 1000 }
     const host = random() < leaderShare ? leader : (others[Math.floor(random() * others.length)] ?? leader);
     const [name = '', fault] = Object.entries(faults)[Math.floor(random() * Object.keys(faults).length)] ?? [];
     const started = Date.now();
-    await fault?.(cluster, host, random() * longestFaultMs);
+    await fault?.(cluster, { id: 'single', host, lastsMs: random() * longestFaultMs });
     await sleep(calmMs);
     const pause = longestPause(managers.writes, started);
     pauses.push(pause);
@@ -87,7 +87,7 @@ test('writes resume soon after short outages of the leader', { timeout: 400_000 
     await sleep(calmMs);
     const leader = await eventually('a manager knows the leader', () => leaderOf(cluster));
     const started = Date.now();
-    await faults['loses what arrives at']?.(cluster, leader, outageMs);
+    await faults['makes the manager deaf']?.(cluster, { id: 'single', host: leader, lastsMs: outageMs });
     await sleep(started + longestFaultMs - Date.now());
     pauses.push(longestPause(managers.writes, started));
     context.diagnostic(`an outage of ${outageMs} ms paused writes for ${pauses.at(-1)} ms`);
