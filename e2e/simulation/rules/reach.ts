@@ -29,19 +29,24 @@ export function reach(world: World): Rule {
   const counts = (container: Container): boolean =>
     container.state === 'running' && !unwanted.has(container.taskId) && isWell(world.hostOf(container.kernel));
 
-  /** A task without a daemon is only the last resort. So the virtual IP may lead to a lost host until gossip has noticed. */
-  const awaitsDetection = (server: Container, addresses: readonly string[]): boolean =>
-    addresses.length > 0 &&
-    world.hostOf(server.kernel).troubledMs(detectionMs, 'away', 'restart') > 0 &&
-    addresses
-      .map((address) => hosts.get(address)?.troubledMs(detectionMs, 'host') ?? 0)
-      .every((lostMs) => lostMs > 0 && lostMs <= detectionMs);
+  /** A daemon gets the gossip's keys with its first session, so it stays out while no manager leads. */
+  const lastOutOfGossip = new Map<Kernel, number>();
+  const wasOut = ({ kernel }: Container): boolean =>
+    world.hostOf(kernel).troubledMs(detectionMs, 'away', 'restart') > 0 ||
+    (lastOutOfGossip.get(kernel) ?? -Infinity) >= world.now - detectionMs;
+
+  /** A task without a daemon is only the last resort. So the virtual IP may lead to a lost host until the client's gossip has noticed. */
+  function awaitsDetection(client: Container, server: Container, addresses: readonly string[]): boolean {
+    const limitMs = wasOut(client) ? memoryMs : detectionMs;
+    const lost = addresses.map((address) => hosts.get(address)?.troubledMs(limitMs, 'host') ?? 0);
+    return lost.length > 0 && wasOut(server) && lost.every((lostMs) => lostMs > 0 && lostMs <= limitMs);
+  }
 
   function check(kernel?: Kernel): void {
     for (const [key, { client, server, virtualIp }] of pairs) {
       if (kernel && client.kernel !== kernel) continue;
       const addresses = client.namespace?.virtualIps.get(virtualIp) ?? [];
-      const isLed = reached(client, server.service, virtualIp).length > 0 || awaitsDetection(server, addresses);
+      const isLed = reached(client, server.service, virtualIp).length > 0 || awaitsDetection(client, server, addresses);
       const isNamed = kernel !== undefined || (client.namespace?.resolve?.(server.service).includes(virtualIp) ?? true);
       if (!(counts(client) && counts(server))) pairs.delete(key);
       else if (isLed && isNamed) world.check(rule, false);
@@ -65,6 +70,8 @@ export function reach(world: World): Rule {
     started: ({ namespace, kernel }) => void hosts.set(namespace?.links[0]?.address ?? '', world.hostOf(kernel)),
     virtualIpsChanged: check,
     everySecond() {
+      for (const { daemon, kernel } of world.hosts)
+        if (!daemon?.view()?.report()) lastOutOfGossip.set(kernel, world.now);
       check();
       if (world.now % 5_000 >= 1_000) return;
       for (const client of world.running('client').filter(counts))
