@@ -14,9 +14,12 @@ export function wrongPeers({ hosts }: World, host: Host): string | undefined {
 }
 
 export function formerNames(world: World): Rule {
+  /** Former names end when the newest one answers, and a daemon may have to wait for its session first. */
+  let completeSince = 0;
   return {
     everySecond() {
-      if (!world.isCalm(limitMs)) return;
+      if (!world.hosts.every(reportOf)) completeSince = world.now;
+      if (!world.isCalm(limitMs) || world.now - completeSince < limitMs) return;
       for (const host of world.hosts) {
         const addresses = livingPeers(host).map(({ address }) => address);
         const shared = addresses.find((address, index) => addresses.indexOf(address) !== index);
