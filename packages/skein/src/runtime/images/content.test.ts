@@ -11,7 +11,7 @@ test('a layer may take longer to download than any other call', async (t) => {
   const transport = createRouterTransport(({ rpc }) => {
     rpc(Content.method.write, async function* (requests) {
       for await (const { data } of requests) received += Buffer.from(data).toString();
-      yield {};
+      yield { digest: 'sha256:told' };
     });
   });
   const containerd = { content: createClient(Content, transport) } as unknown as Containerd;
@@ -21,6 +21,6 @@ test('a layer may take longer to download than any other call', async (t) => {
     yield Buffer.from('last');
   }
   const lease = { id: 'lease', options: { headers: {} } } as unknown as Lease;
-  const { size } = await writeBlob(containerd, lease, {}, slowly());
-  assert.deepEqual([received, size], ['first last', 10]);
+  const { size, digest } = await writeBlob(containerd, lease, {}, slowly());
+  assert.deepEqual([received, size, digest], ['first last', 10, 'sha256:told']);
 });
