@@ -1854,6 +1854,7 @@ components:
       required:
         - Volumes
         - Warnings
+        - Default
       properties:
         Volumes:
           type: array
@@ -1865,7 +1866,7 @@ components:
           items:
             type: string
         Default:
-          description: The policy of services without the label `skein.volumes`. 0.3.0 does not send it.
+          description: The policy of services without the label `skein.volumes`.
           type: string
           enum:
             - follow

@@ -101,7 +101,7 @@ export class Client implements EngineClient, Disposable {
   }
 
   async get<Path extends keyof ObjectRoutes>(path: Path, options?: CallOptions<never>): Promise<ObjectRoutes[Path]> {
-    return (await this.#object('GET', path, options)) as ObjectRoutes[Path];
+    return parseAnswer<ObjectRoutes[Path]>(await this.text('GET', path, options)) ?? {};
   }
 
   async list<Path extends keyof ListRoutes>(path: Path, options?: CallOptions<never>): Promise<ListRoutes[Path][]> {
@@ -112,20 +112,7 @@ export class Client implements EngineClient, Disposable {
     path: Path,
     options?: PostOptions<Path>,
   ): Promise<PostRoutes[Path]['answer']> {
-    return (await this.#object('POST', path, options)) as PostRoutes[Path]['answer'];
-  }
-
-  async #object(method: string, path: string, options?: CallOptions): Promise<unknown> {
-    const answer = parseAnswer<unknown>(await this.text(method, path, options)) ?? {};
-    if (!path.startsWith('/skein/')) return answer;
-    // Docker's commands start faster without zod.
-    const { checkOwnAnswer } = await import('../../base/engine-api/own-answers.ts');
-    const checked = checkOwnAnswer(method, path, answer);
-    if ('answer' in checked) return checked.answer;
-    throw new EngineError(
-      200,
-      `cannot read the answer to ${method} ${path} (${checked.flaw}): use the client of the daemon's release`,
-    );
+    return parseAnswer<PostRoutes[Path]['answer']>(await this.text('POST', path, options)) ?? {};
   }
 
   async send<Path extends keyof PostRoutes>(path: Path, options?: PostOptions<Path>): Promise<void> {
