@@ -48,5 +48,5 @@ test("a manager's verdict counts, also where the client would decide otherwise",
     /one\ntwo/,
   );
   await assert.rejects(checked(small, failing(503)), /daemon: no/);
-  await assert.rejects(checked(small, failing(403)), /invalid memory value/);
+  for (const status of [400, 403]) await assert.rejects(checked(small, failing(status)), /invalid memory value/);
 });

@@ -7,8 +7,8 @@ import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
 import { nameOf, stackOf } from '../stack-objects.ts';
 
-/** The manager lacks the route, or docker.sock, a proxy or a role does not pass it on. */
-const unserved = [403, 404, 405];
+/** The stack is too large for one request, a proxy or a role refuses the route, or the manager lacks it. */
+const unserved = [400, 403, 404, 405];
 
 /** @throws CommandError in the manager's words. */
 export async function checkWithManager(
