@@ -4,7 +4,7 @@ import { existsSync, mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Line, timeOf } from './history.ts';
-import { running } from './platform/process.ts';
+import { as, running } from './platform/process.ts';
 import { parsedChains } from './platform/tls.ts';
 import type { Plan } from './scenario.ts';
 
@@ -24,6 +24,11 @@ export async function runSeed(
 ): Promise<Result> {
   // The daemons sync a lot.
   using directory = mkdtempDisposableSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'skein-simulation-'));
+  const interrupt = (signal: NodeJS.Signals): void => {
+    as(undefined, () => directory.remove());
+    process.kill(process.pid, signal);
+  };
+  process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   const world = new World(seed, directory.path, showsDebug);
   const crash = (error: unknown): void => {
     const text = `${running.process?.machine.name}: ${error instanceof Error ? error.stack : error}`;
@@ -43,6 +48,7 @@ export async function runSeed(
   for (const machine of world.network.machines) machine.cutPower();
   await world.scheduler.run(() => world.now > simulatedMs, crash);
   process.off('uncaughtException', crash).off('unhandledRejection', crash);
+  process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   parsedChains.clear();
   return result;
 }
