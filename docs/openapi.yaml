@@ -1854,7 +1854,6 @@ components:
       required:
         - Volumes
         - Warnings
-        - Default
       properties:
         Volumes:
           type: array
@@ -1866,7 +1865,7 @@ components:
           items:
             type: string
         Default:
-          description: The policy of services without the label `skein.volumes`.
+          description: The policy of services without the label `skein.volumes`. 0.3.0 does not send it.
           type: string
           enum:
             - follow

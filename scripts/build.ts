@@ -27,6 +27,13 @@ const onlyUsedModules: Plugin = {
     })),
 };
 
+/** The shapes of answers need zod, which only some commands of the client load. */
+const shapesApart: Plugin = {
+  name: 'shapes-apart',
+  setup: (build) =>
+    build.onResolve({ filter: /\/own-answers\.ts$/ }, () => ({ path: './own-answers.js', external: true })),
+};
+
 /** Ends the build if npm packages are missing, for example after a pull. */
 function requirePackages(): void {
   const wanted = globSync(['package.json', 'packages/*/package.json'], { cwd: root }).flatMap((file) => {
@@ -95,9 +102,15 @@ async function bundleSkein(): Promise<string[]> {
     plugins: [onlyUsedModules],
   });
   await build({
+    ...modules,
+    entryPoints: ['packages/skein/src/base/engine-api/own-answers.ts'],
+    outfile: join(outdir, 'own-answers.js'),
+  });
+  await build({
     ...common,
     outfile: join(outdir, 'client.cjs'),
     format: 'cjs',
+    plugins: [shapesApart],
     // packaging/entry.ts gives these commands to the whole bundle.
     external: [
       './daemon/*',

@@ -37,13 +37,13 @@ export interface ObjectRoutes {
   '/swarm': Swarm;
   '/swarm/unlockkey': Sparse<{ UnlockKey: string }>;
   '/volumes': Sparse<{ Volumes: Volume[]; Warnings: string[] }>;
-  '/skein/swarm/network': Sparse<DataPathChange>;
-  '/skein/disks': Sparse<ClusterDisks>;
-  '/skein/volumes': Sparse<ClusterVolumes>;
+  '/skein/swarm/network': DataPathChange;
+  '/skein/disks': ClusterDisks;
+  '/skein/volumes': ClusterVolumes;
   [path: `/skein/builds/${string}`]: Sparse<BuildResult>;
-  [path: `/skein/volumes/moves/${string}`]: Sparse<VolumeMove>;
-  [path: `/skein/nodes/${string}/drain`]: Sparse<DrainPlan>;
-  [path: `/skein/nodes/${string}/drain/progress`]: Sparse<NodeDrain>;
+  [path: `/skein/volumes/moves/${string}`]: VolumeMove;
+  [path: `/skein/nodes/${string}/drain`]: DrainPlan;
+  [path: `/skein/nodes/${string}/drain/progress`]: NodeDrain;
   [path: `/containers/${string}/json`]: containers.Container;
   [path: `/containers/${string}/stats`]: containers.ContainerStats;
   [path: `/containers/${string}/top`]: Sparse<{ Titles: string[]; Processes: string[][] }>;
@@ -83,6 +83,8 @@ export type AnswerOf<Path> = Path extends keyof ListRoutes
     : unknown;
 
 type Post<Body, Answer = unknown> = { body: Sparse<Body>; answer: Sparse<Answer> };
+/** own-answers.ts checks the answers that are not `Sparse`. */
+type CheckedPost<Body, Answer> = { body: Sparse<Body>; answer: Answer };
 export type ContainerAction = 'start' | 'stop' | 'restart' | 'kill' | 'pause' | 'unpause' | 'rename' | 'resize';
 
 /** The answer to `POST Path`; unknown for a route that the model lacks. */
@@ -108,17 +110,26 @@ export interface PostRoutes {
   '/swarm/update': Post<SwarmSpec>;
   '/swarm/unlock': Post<{ UnlockKey: string }>;
   '/skein/builds': Post<BuildResult & { Fingerprint: string }>;
-  '/skein/volumes/moves': Post<{ Volume: string; Node: string; From: string; LeaveBehind?: boolean }, { ID: string }>;
-  '/skein/volumes/assign': Post<{ Volume: string; Node: string; From: string; Empty: boolean }, VolumeAssignment>;
+  '/skein/volumes/moves': CheckedPost<
+    { Volume: string; Node: string; From: string; LeaveBehind?: boolean },
+    { ID: string }
+  >;
+  '/skein/volumes/assign': CheckedPost<
+    { Volume: string; Node: string; From: string; Empty: boolean },
+    VolumeAssignment
+  >;
   '/skein/volumes/remove': Post<{ Volume: string; Node: string; Force?: boolean }>;
   '/skein/access': Post<AccessRequest>;
   '/skein/swarm/remote-containers': Post<{ Enabled: boolean }>;
   '/skein/volumes/default': Post<{ Default: string }>;
-  '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: Sparse<VolumeCheck> };
-  '/skein/swarm/network': Post<{ DataPath: string; DataPathPort: number; AddAddrPools: string[] }, { ID: string }>;
-  '/skein/stacks/check': { body: StackObjects; answer: Sparse<StackCheck> };
-  '/skein/disks/prune': Post<never, ClusterPrune>;
-  '/skein/rebalance': Post<{ Services: string[]; DryRun: boolean }, Rebalancing>;
+  '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: VolumeCheck };
+  '/skein/swarm/network': CheckedPost<
+    { DataPath: string; DataPathPort: number; AddAddrPools: string[] },
+    { ID: string }
+  >;
+  '/skein/stacks/check': { body: StackObjects; answer: StackCheck };
+  '/skein/disks/prune': CheckedPost<never, ClusterPrune>;
+  '/skein/rebalance': CheckedPost<{ Services: string[]; DryRun: boolean }, Rebalancing>;
   [path: `/skein/nodes/${string}/drain`]: Post<{ LeaveBehind: boolean }>;
   [path: `/skein/nodes/${string}/drain/cancel`]: Post<never>;
   [path: `/containers/${string}/${ContainerAction}`]: Post<never>;

@@ -47,8 +47,8 @@ export interface ClusterVolumes {
   Volumes: ClusterVolume[];
   /** About nodes that did not answer. */
   Warnings: string[];
-  /** The policy of services without the label `skein.volumes`. */
-  Default: 'wait' | 'follow';
+  /** The policy of services without the label `skein.volumes`. 0.3.0 does not send it. */
+  Default?: 'wait' | 'follow';
 }
 
 export interface SlotName {

@@ -9,6 +9,7 @@ import type { ListRoutes, ObjectRoutes, PostRoutes } from '../../base/engine-api
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { jsonText } from '../../base/text/json-text.ts';
 import { clientApiVersion } from '../version.ts';
+import { checkedAnswer } from './answers.ts';
 import { defaultHost, type Host } from './host.ts';
 import type { Environment } from './settings.ts';
 import { agentFor, dialer } from './transport.ts';
@@ -101,7 +102,7 @@ export class Client implements EngineClient, Disposable {
   }
 
   async get<Path extends keyof ObjectRoutes>(path: Path, options?: CallOptions<never>): Promise<ObjectRoutes[Path]> {
-    return parseAnswer<ObjectRoutes[Path]>(await this.text('GET', path, options)) ?? {};
+    return (await this.#object('GET', path, options)) as ObjectRoutes[Path];
   }
 
   async list<Path extends keyof ListRoutes>(path: Path, options?: CallOptions<never>): Promise<ListRoutes[Path][]> {
@@ -112,7 +113,12 @@ export class Client implements EngineClient, Disposable {
     path: Path,
     options?: PostOptions<Path>,
   ): Promise<PostRoutes[Path]['answer']> {
-    return parseAnswer<PostRoutes[Path]['answer']>(await this.text('POST', path, options)) ?? {};
+    return (await this.#object('POST', path, options)) as PostRoutes[Path]['answer'];
+  }
+
+  async #object(method: string, path: string, options?: CallOptions): Promise<unknown> {
+    const answer = parseAnswer<unknown>(await this.text(method, path, options)) ?? {};
+    return path.startsWith('/skein/') ? await checkedAnswer(`${method} ${path}`, answer) : answer;
   }
 
   async send<Path extends keyof PostRoutes>(path: Path, options?: PostOptions<Path>): Promise<void> {

@@ -15,6 +15,7 @@ import {
   selectChecks,
   verdictOf,
 } from '../../observe/doctor/index.ts';
+import { askReport } from '../client/answers.ts';
 import { type Context, command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
@@ -69,8 +70,7 @@ const names = (flags: Flags, flag: string): string[] => flags.list(flag).flatMap
 async function examine({ client }: Context, flags: Flags): Promise<DoctorReport> {
   const file = flags.text('save');
   const body = { Only: names(flags, 'only'), Skip: names(flags, 'skip'), Facts: file !== '' };
-  const answer = await client.text('POST', '/skein/doctor', { body });
-  const { snapshots, ...report } = JSON.parse(answer) as DoctorReport & { snapshots?: readonly Snapshot[] };
+  const { snapshots, ...report } = await askReport(client, 'POST /skein/doctor', { body });
   if (file) writeFileSync(file, `${JSON.stringify({ skein: 'facts', snapshots })}\n`, { mode: 0o600 });
   return report;
 }

@@ -5,6 +5,7 @@ import { filterQuery } from '../../base/engine-client/filters.ts';
 import { parseDuration } from '../../base/input/units.ts';
 import { jsonText } from '../../base/text/json-text.ts';
 import type { Denial, Flow, FlowsReport } from '../../observe/traffic/types.ts';
+import { askReport, parseReport } from '../client/answers.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
 import { humanSize } from '../output/index.ts';
@@ -33,8 +34,7 @@ export const flows = command(
     }
     const seconds = Math.round(parseDuration(flags.text('since')) / nanosecondsPerSecond);
     const { client, out, err } = context;
-    const answer = await client.text('GET', '/skein/flows', { query: { ...queryOf(flags), seconds } });
-    const report = JSON.parse(answer) as FlowsReport;
+    const report = await askReport(client, 'GET /skein/flows', { query: { ...queryOf(flags), seconds } });
     out.write(
       format === 'json'
         ? `${jsonText(report, true)}\n`
@@ -54,7 +54,7 @@ async function follow({ client, out, err }: Context, flags: Flags): Promise<void
   const { body } = await client.call('GET', '/skein/flows', { query });
   let missing = '';
   for await (const line of createInterface({ input: body })) {
-    const report: FlowsReport = printableData(JSON.parse(line));
+    const report = printableData(await parseReport('GET /skein/flows', line));
     if (missing !== missingText(report)) err.write(missingText(report));
     missing = missingText(report);
     if (flags.text('format') === 'json') out.write(`${line}\n`);

@@ -1,15 +1,10 @@
 /** `skein policy`: explains the `skein.policy.*` labels. Its commands change nothing. */
 
 import { CommandError } from '../../base/command-error.ts';
-import {
-  commandToSet,
-  type PolicyCheck,
-  type PolicyStatus,
-  type PolicySuggestions,
-  type Suggestion,
-} from '../../base/policy/index.ts';
+import { commandToSet, type PolicySuggestions, type Suggestion } from '../../base/policy/index.ts';
 import { jsonText } from '../../base/text/json-text.ts';
 import { humanDuration } from '../../base/time/duration.ts';
+import { askReport, type Reports } from '../client/answers.ts';
 import { type Context, command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
@@ -19,15 +14,15 @@ import { alignColumns, verdictWords } from './flows.ts';
 const formatFlag = '--format string  Format output: "json", or text by default';
 
 /** Prints the answer of a route as JSON, or with `asText`. */
-async function show<T>(
+async function show<Route extends keyof Reports>(
   { client, out }: Context,
   flags: Flags,
-  [path, query]: [string, Record<string, string>],
-  asText: (answer: T) => string,
-): Promise<T> {
+  [route, query]: [Route, Record<string, string>],
+  asText: (answer: Reports[Route]) => string,
+): Promise<Reports[Route]> {
   const format = flags.text('format');
   if (!['', 'json'].includes(format)) throw new CommandError(`invalid --format "${format}": use json`);
-  const answer = JSON.parse(await client.text('GET', path, { query })) as T;
+  const answer = await askReport(client, route, { query });
   out.write(format === 'json' ? `${jsonText(answer, true)}\n` : asText(printableData(answer)));
   return answer;
 }
@@ -40,7 +35,7 @@ const check = command(
   'Say whether the policy allows a connection, and which label would allow it',
   formatFlag,
   async (context, flags, [from = '', to = '']) => {
-    const { decisions } = await show<PolicyCheck>(context, flags, ['/skein/policy/check', { from, to }], (answer) => {
+    const { decisions } = await show(context, flags, ['GET /skein/policy/check', { from, to }], (answer) => {
       context.err.write(warningLines(answer.warnings));
       return lines(
         answer.decisions.flatMap(({ verdict, network, reason, command: remedy }) => [
@@ -59,7 +54,7 @@ const status = command(
   'Show which version of the rules each node enforces',
   formatFlag,
   async (context, flags) => {
-    await show<PolicyStatus>(context, flags, ['/skein/policy', {}], ({ nodes, warnings }) => {
+    await show(context, flags, ['GET /skein/policy', {}], ({ nodes, warnings }) => {
       context.err.write(warningLines(warnings));
       const rows = nodes.map(({ hostname, state, version, problem }) => [hostname, state, version || '-', problem]);
       return alignColumns([['NODE', 'STATE', 'VERSION', 'PROBLEM'], ...rows], 4);
@@ -72,7 +67,7 @@ const suggest = command(
   'Print the labels that allow the audited connections',
   formatFlag,
   async (context, flags, [name = '']) => {
-    await show<PolicySuggestions>(context, flags, ['/skein/policy/suggest', { name }], (answer) => {
+    await show(context, flags, ['GET /skein/policy/suggest', { name }], (answer) => {
       context.err.write(
         warningLines(answer.missing.map(({ node, reason }) => `connections on ${node} may be missing: ${reason}`)),
       );

@@ -4,6 +4,7 @@ import { CommandError } from '../../base/command-error.ts';
 import type { EngineClient } from '../../base/engine-api/index.ts';
 import { jsonText } from '../../base/text/json-text.ts';
 import type { Cause, TracedTask, TraceReport, TraceRequest } from '../../observe/trace/types.ts';
+import { askReport } from '../client/answers.ts';
 import { command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';
 import { printableData } from '../output/terminal.ts';
@@ -62,7 +63,7 @@ export async function runTrace(
   body: Partial<TraceRequest>,
   signal?: AbortSignal,
 ): Promise<TraceReport> {
-  return JSON.parse(await client.text('POST', '/skein/trace', { body, signal }));
+  return await askReport(client, 'POST /skein/trace', { body, signal });
 }
 
 export function reportText(answer: TraceReport): string {

@@ -27,7 +27,7 @@ export async function checkWithManager(
     const existing = services.map((service) => fromListed(service, isWritten(service)));
     return { Errors: stackErrors(body, existing) };
   });
-  refuseErrors(Errors ?? ["the manager's check gave no verdict: use the client of the manager's release"]);
+  refuseErrors(Errors);
 
   // A dry run sends no secret. An empty file keeps the data that exists.
   const files = { secret: await names('/secrets'), config: await names('/configs') };

@@ -24,11 +24,10 @@ export async function withLastingData({ client, reporter }: Target, stack: Stack
       );
     return stack;
   }
-  for (const warning of check.Warnings ?? []) reporter.warn(warning);
-  if (check.Errors?.length) throw new CommandError([...check.Errors, 'Nothing was changed.'].join('\n'));
-  const groups = (check.Groups ?? []) as VolumeCheck['Groups'];
+  for (const warning of check.Warnings) reporter.warn(warning);
+  if (check.Errors.length > 0) throw new CommandError([...check.Errors, 'Nothing was changed.'].join('\n'));
   const services = mapValues(labelled.services, (service, key) => {
-    const group = groups.find(({ Services: names }) => names.includes(serviceName(stack.name, key)));
+    const group = check.Groups.find(({ Services: names }) => names.includes(serviceName(stack.name, key)));
     return group ? together(service, group) : service;
   });
   return { ...stack, services };

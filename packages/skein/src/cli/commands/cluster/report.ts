@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { type DoctorReport, type Finding, preventsPass } from '../../../observe/doctor/index.ts';
+import { askReport } from '../../client/answers.ts';
 import type { Client } from '../../client/client.ts';
 import type { Context } from '../../command/command.ts';
 import { reportText } from '../doctor.ts';
@@ -70,7 +71,7 @@ export class HostLines extends ProgressBoard {
 }
 
 export async function examine(client: Client, skip: readonly string[]): Promise<DoctorReport> {
-  return JSON.parse(await client.text('POST', '/skein/doctor', { body: { Skip: skip } })) as DoctorReport;
+  return await askReport(client, 'POST /skein/doctor', { body: { Skip: skip } });
 }
 
 /** @returns failures, and checks that could not run. Warnings stop nothing. */

@@ -1,6 +1,6 @@
 /** `system df` and `system prune` for all nodes of the swarm. */
 import { CommandError } from '../../../base/command-error.ts';
-import type { ClusterDisks, ClusterPrune, DiskSizes } from '../../../base/engine-api/index.ts';
+import type { ClusterDisks, DiskSizes } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { printable } from '../../../base/text/printable.ts';
 import type { Context } from '../../command/command.ts';
@@ -32,7 +32,7 @@ const listing: Listing<ClusterDisks['Nodes'][number]> = {
 
 /** @throws CommandError after the list, if it is incomplete. */
 export async function listClusterDisks({ client, out }: Context, format: string): Promise<void> {
-  const { Nodes, Failures } = (await client.get('/skein/disks')) as ClusterDisks;
+  const { Nodes, Failures } = await client.get('/skein/disks');
   printList(out, listing, Nodes, { format });
   if (Failures.length > 0) throw new CommandError(Failures.map(plain).join('\n'));
 }
@@ -44,9 +44,9 @@ export async function pruneCluster(
   flags: Record<'all' | 'volumes', boolean>,
 ): Promise<void> {
   const query = { ...flags, filters: filterQuery(filters) };
-  const { Nodes, NetworksDeleted, Failures } = (await context.client.post('/skein/disks/prune', {
+  const { Nodes, NetworksDeleted, Failures } = await context.client.post('/skein/disks/prune', {
     query,
-  })) as ClusterPrune;
+  });
   for (const pruned of Nodes) {
     const print = (kind: string, lines?: readonly string[] | null): void =>
       printDeleted(context, `${kind} on ${printable(pruned.Node)}`, lines?.map(plain) ?? []);

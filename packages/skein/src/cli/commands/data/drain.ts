@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
-import type { DrainPlan, NodeDrain } from '../../../base/engine-api/index.ts';
+import type { DrainPlan } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { stateNumber, stateOf } from '../../../base/engine-client/progress.ts';
@@ -46,9 +46,7 @@ export const drain = command(
 );
 
 const readPlan = async (context: Context, id: string, leaveBehind: boolean): Promise<DrainPlan> =>
-  (await patiently(context, () =>
-    context.client.get(`/skein/nodes/${id}/drain`, { query: { leaveBehind } }),
-  )) as DrainPlan;
+  await patiently(context, () => context.client.get(`/skein/nodes/${id}/drain`, { query: { leaveBehind } }));
 
 export async function carryOutDrain(context: Context, id: string, name: string, leaveBehind: boolean): Promise<void> {
   const { client } = context;
@@ -72,9 +70,7 @@ async function followDrain(context: Context, id: string, name: string): Promise<
   let [waiting, polls, isOver] = ['', 0, false];
   try {
     for (; !isOver; await sleep(pollMs, undefined, { signal })) {
-      const { Phase, Message, Moves } = (await patiently(context, () =>
-        client.get(`/skein/nodes/${id}/drain/progress`),
-      )) as NodeDrain;
+      const { Phase, Message, Moves } = await patiently(context, () => client.get(`/skein/nodes/${id}/drain/progress`));
       isOver = Phase === 'done' || Phase === 'failed';
       if (Phase === 'failed') throw new CommandError(`cannot drain ${name}: ${Message}`);
       for (const move of Moves.filter((each) => !followed.has(each))) {

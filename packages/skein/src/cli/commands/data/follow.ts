@@ -65,7 +65,7 @@ export async function followMove(context: Context, id: string): Promise<void> {
   const move = await untilMoved(context, id);
   const volumes = move.Volumes.join(' ');
   await untilRunning(context, move.Slots, (nodeId) => nodeId === move.ToID, `The data is on ${move.To} now, but `);
-  if (move.LeftBehind?.length) out.write(`Left ${move.LeftBehind.join(' ')} on ${move.From}\n`);
+  if (move.LeftBehind.length > 0) out.write(`Left ${move.LeftBehind.join(' ')} on ${move.From}\n`);
   if (volumes !== '')
     out.write(
       `Moved ${volumes} to ${move.To}. To remove the stale copy: ${program} volume rm --node ${move.From} ${volumes}\n`,
@@ -76,7 +76,7 @@ async function untilMoved(context: Context, id: string): Promise<VolumeMove> {
   const { client, out, signal } = context;
   const board = new ProgressBoard(out);
   for (let deadline: number | undefined; ; await sleep(pollMs, undefined, { signal })) {
-    const move = (await patiently(context, () => client.get(`/skein/volumes/moves/${id}`))) as VolumeMove;
+    const move = await patiently(context, () => client.get(`/skein/volumes/moves/${id}`));
     const { Volumes, From, To, Phase, Error: error } = move;
     if (Phase === 'done') return move;
     if (Phase === 'failed') throw new CommandError(`the move failed, and changed no data on ${From}: ${error}`);

@@ -1,6 +1,6 @@
 /** The commands for volumes on any node of the swarm. */
 import { CommandError } from '../../../base/command-error.ts';
-import type { ClusterVolume, ClusterVolumes, VolumeAssignment } from '../../../base/engine-api/index.ts';
+import type { ClusterVolume } from '../../../base/engine-api/index.ts';
 import { copy } from '../../../base/engine-client/demultiplex.ts';
 import { naturalOrder } from '../../../base/text/natural-order.ts';
 import { type Context, command } from '../../command/command.ts';
@@ -24,7 +24,7 @@ const listing: Listing<ClusterVolume> = {
 
 /** @throws CommandError after the list, if it is incomplete. */
 export async function listClusterVolumes({ client, out }: Context, options: ListOptions): Promise<void> {
-  const { Volumes, Warnings } = (await client.get('/skein/volumes')) as ClusterVolumes;
+  const { Volumes, Warnings } = await client.get('/skein/volumes');
   Volumes.sort((left, right) => naturalOrder(left.Name, right.Name) || naturalOrder(left.Node, right.Node));
   printList(out, listing, Volumes, options);
   if (Warnings.length > 0) throw new CommandError(Warnings.join('\n'));
@@ -55,8 +55,8 @@ export const assign = command(
   `,
   async (context, flags, [Volume = '', Node = '']) => {
     const body = { Volume, Node, From: flags.text('from'), Empty: flags.on('empty') };
-    const done = (await context.client.post('/skein/volumes/assign', { body })) as VolumeAssignment;
-    for (const warning of done.Warnings ?? []) context.err.write(`WARNING: ${warning}\n`);
+    const done = await context.client.post('/skein/volumes/assign', { body });
+    for (const warning of done.Warnings) context.err.write(`WARNING: ${warning}\n`);
     context.out.write(`Assigned ${done.Volumes.join(' ')} to ${done.Node}\n`);
     await untilRunning(context, done.Slots, (nodeId) => nodeId === done.NodeID);
   },

@@ -1,5 +1,4 @@
 import { CommandError } from '../../../base/command-error.ts';
-import type { Rebalancing } from '../../../base/engine-api/index.ts';
 import { command } from '../../command/command.ts';
 import { waitForService } from './progress.ts';
 
@@ -14,9 +13,9 @@ export const rebalance = command(
   async (context, flags, names) => {
     const { client, out, err } = context;
     const DryRun = flags.on('dry-run');
-    const { Tasks, Skipped } = (await client.post('/skein/rebalance', {
+    const { Tasks, Skipped } = await client.post('/skein/rebalance', {
       body: { Services: names, DryRun },
-    })) as Rebalancing;
+    });
     for (const { Name, Node } of Tasks) out.write(`${DryRun ? 'Would move' : 'Moving'} ${Name} away from ${Node}\n`);
     if (Tasks.length === 0) out.write('No task has a better node\n');
     if (!DryRun && !flags.on('detach'))

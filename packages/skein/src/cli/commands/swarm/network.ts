@@ -46,7 +46,7 @@ export async function updateNetwork(context: Context, flags: Flags): Promise<voi
 
 async function request({ client }: Context, body: PostRoutes[typeof route]['body']): Promise<string> {
   try {
-    return (await client.post(route, { body })).ID ?? '';
+    return (await client.post(route, { body })).ID;
   } catch (cause) {
     if (!(cause instanceof EngineError) || cause.status !== 404) throw cause;
     const message = "this daemon cannot change a swarm's network: run the current Skein on all nodes";
@@ -63,15 +63,14 @@ async function follow(context: Context, id: string): Promise<void> {
   };
   try {
     for (let current = { phase: '', since: 0 }; ; await sleep(pollMs, undefined, { signal })) {
-      const { ID, Phase, Awaited, Error: error } = await patiently(context, () => client.get(route));
-      const phase = Phase ?? '';
+      const { ID, Phase: phase, Awaited: awaited, Error: error } = await patiently(context, () => client.get(route));
       if (ID !== id)
         throw new CommandError('another change of the data path has followed this one: run the command again');
       if (phase === 'done') return;
       if (phase === 'failed') throw new CommandError(`the data path stays as it was: ${error}`);
       if (phase !== current.phase) current = { phase, since: performance.now() };
       show(phaseTexts[phase]);
-      const [lasted, awaited] = [performance.now() - current.since, Awaited ?? []];
+      const lasted = performance.now() - current.since;
       if (lasted > stuckMs)
         throw new CommandError(`the former path is still open: ${awaited.join('\n')}\n${continues}`);
       // Nodes report their probes together, so those that wait for the others are not at fault.

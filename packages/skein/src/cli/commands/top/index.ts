@@ -6,6 +6,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import { errorText } from '../../../base/errors.ts';
 import { parseExactJson } from '../../../base/text/json-text.ts';
 import type { FlowsUpdate } from '../../../observe/traffic/types.ts';
+import { askReport } from '../../client/answers.ts';
 import type { Context } from '../../command/command.ts';
 import { printableData, verbatim } from '../../output/terminal.ts';
 import { reportText } from '../doctor.ts';
@@ -119,7 +120,7 @@ class Screen implements AsyncDisposable {
     const { signal } = this.#closed;
     try {
       const text = isDoctor
-        ? reportText(JSON.parse(await client.text('POST', '/skein/doctor', { body: {}, signal })))
+        ? reportText(await askReport(client, 'POST /skein/doctor', { body: {}, signal }))
         : traceText(
             await runTrace(client, { source: action.client, target: action.server, port: action.port }, signal),
           );
