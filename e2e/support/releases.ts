@@ -6,7 +6,13 @@ import { join, resolve } from 'node:path';
 const root = resolve(import.meta.dirname, '../..');
 const cache = join(root, 'node_modules/.cache/releases');
 
-export const commits = { preview: '1eadc96', '0.1.0': '6ed207d', '0.2.0': 'd81713e', '0.3.0': 'e557f58' } as const;
+export const commits = {
+  preview: '1eadc96',
+  '0.1.0': '6ed207d',
+  '0.2.0': 'd81713e',
+  '0.3.0': 'e557f58',
+  '0.4.0': '9f69788',
+} as const;
 export type Release = keyof typeof commits;
 
 /** Builds a part of a release, unless an earlier run did. @returns its path. */

@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { ClusterVolumes } from '../../packages/skein/src/base/engine-api/index.ts';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { commandOf } from '../support/upgrade.ts';
@@ -44,5 +43,5 @@ test('a swarm of 0.3.0 is upgraded', async (context) => {
     await assertChanges('node1', '0.3.0');
     project.assertHasData();
   });
-  if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
+  await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
 });
