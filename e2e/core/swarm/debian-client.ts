@@ -49,7 +49,7 @@ export const debianClient = inNewSwarm("Debian's docker client drives skeind", a
       'version --format {{.Client.Version}}/{{.Server.Version}}',
     ).split('/');
     assert.match(clientVersion, /^\d+\./);
-    assert.match(serverVersion, /^0\./);
+    assert.equal(serverVersion.trim(), '29.0.0+skein');
     docker('node1', 'network create -d overlay uber-net');
     assert.doesNotMatch(docker('node2', 'network ls'), /uber-net/);
     const created = docker(
