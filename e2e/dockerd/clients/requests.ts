@@ -365,7 +365,9 @@ export async function answersToRequests(engine: Engine): Promise<Seen> {
   for (const [request, body] of requests) {
     const name = `${request} ${JSON.stringify(body) ?? ''}`.replace(JSON.stringify(sleeper).slice(1, -1), '…').trim();
     if (request.includes('/restarting')) await untilRestartIsFar(engine);
-    seen[name] = (await engine.outcome(request, body)).replace(dataRoot, 'ROOT').replace(/id:"[0-9a-f]{12}"/, 'id:ID');
+    // dockerd prints a filter's values in the random order of a Go map.
+    const outcome = (await engine.outcome(request, body)).replace('=[false true]', '=[true false]');
+    seen[name] = outcome.replace(dataRoot, 'ROOT').replace(/id:"[0-9a-f]{12}"/, 'id:ID');
     if (request === 'POST /networks/create' && seen[name] === '201') await engine.must('DELETE /networks/odd');
   }
   for (const id of (await engine.docker('ps --all --quiet')).split('\n'))
