@@ -4,23 +4,21 @@
  */
 import { once } from 'node:events';
 import { type IncomingMessage, request as sendRequest } from 'node:http';
-import { Socket } from 'node:net';
-import { type Duplex, duplexPair } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
+import type { Duplex } from 'node:stream';
 import * as z from 'zod';
 import { errorText, hasFeature, ignoring, SkeinError, socketRoleOf } from '../base/index.ts';
 import type { Task } from '../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../base/swarmkit/gen/types_pb.js';
-import type { Caller, Channel } from '../swarm/rpc/index.ts';
+import type { Caller } from '../swarm/rpc/index.ts';
 import { containerIdOf } from '../tasks/executor/index.ts';
 import { keyOf, type Role, roleShape } from './access/index.ts';
+import { connectionOf } from './relay-connection.ts';
 import { remoteTask } from './remote-task.ts';
 import type { Call, Engine, Reply, Route } from './types.ts';
 
 const relayChannel = 'engine';
 /** From the node that answers. One HTTP request follows on the raw connection. */
 const opened = 1;
-const keepAliveMs = 20_000;
 
 /** Without a task, a worker asks. */
 const requestShape = z.object({ taskId: z.string().optional(), role: roleShape.optional() });
@@ -86,16 +84,6 @@ async function ask({ nodes }: Engine, nodeId: string, request: RelayRequest, cal
   const kept = failed.move();
   response.once('close', () => kept.dispose());
   return { kind: 'forwarded', response };
-}
-
-/** Node's HTTP parser would read the socket's handle, and miss what the channel has buffered. */
-async function connectionOf(channel: Channel): Promise<Duplex> {
-  const socket = await channel.raw();
-  if (socket instanceof Socket) socket.setKeepAlive(true, keepAliveMs);
-  const [inner, outer] = duplexPair();
-  outer.once('close', () => inner.end());
-  pipeline(socket, inner, socket).catch(() => outer.destroy());
-  return outer;
 }
 
 /** The side of a connection that another node has opened. */
