@@ -79,7 +79,9 @@ const survivable = {
   },
   'the user removes the source': async (cluster) => {
     const { move, volumes, signal } = cluster;
-    if (isUnderWay(move)) await assert.rejects(volumes.remove('data', move.from, signal), /is being moved/);
+    // The move may be cancelled while the source is asked.
+    const refusal = /is being moved|db\.1 uses volume data|service db may need its data/;
+    if (isUnderWay(move)) await assert.rejects(volumes.remove('data', move.from, signal), refusal);
   },
 } satisfies Record<string, Fault>;
 
