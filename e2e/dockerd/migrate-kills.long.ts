@@ -78,7 +78,9 @@ async function migrateWithKills(
   const dataOf = (host: string): string => cluster.lab.host(host).paths.data;
   const tasks = (): string =>
     swarm.docker('node1', 'service ps --no-trunc --format {{.ID}}:{{.Node}} on-node1 on-node2');
-  const original = tasks();
+  const errors = (): string =>
+    swarm.docker('node1', 'service ps --no-trunc --format {{.ID}}:{{.Error}} on-node1 on-node2');
+  let original = tasks();
   const assertWhole = async (host: string, engine: 'dockerd' | 'skeind'): Promise<void> => {
     const root = swarm.docker(host, 'info --format {{.DockerRootDir}}');
     assert.equal(root, engine === 'dockerd' ? join(dataOf(host), 'docker') : dataOf(host));
@@ -88,7 +90,7 @@ async function migrateWithKills(
       () => inTask(swarm, 'node1', 'ping -c 1 -W 2 tasks.on-node2'),
       90_000,
     );
-    assert.equal(tasks(), original);
+    assert.equal(tasks(), original, `a task was replaced:\n${errors()}`);
     // dockerd's routing mesh needs IPVS, which not every kernel has.
     if (engine === 'skeind') {
       const fetch = `timeout 5 busybox wget -q -O - http://${host}:${portOf(host)}/file`;
@@ -131,6 +133,7 @@ async function migrateWithKills(
   });
   for (const step of undoneSteps) {
     await context.test(`a worker returns after a kill in step ${step} of ${stepsThere}`, async () => {
+      const task = swarm.docker('node1', 'service ps --quiet --no-trunc --filter desired-state=running on-node2');
       await swarm.killAt('node2', step);
       if (step >= 4)
         assert.match(readFileSync(join(swarm.directory('node2'), 'heartbeats.log'), 'utf8'), /takes the heartbeats/);
@@ -141,6 +144,11 @@ async function migrateWithKills(
         swarm.docker('node1', 'swarm update --dispatcher-heartbeat 20s');
       }
       swarm.migrate('node2', ['--undo']);
+      // A starting dockerd may reject its task (ADR 22). The replacement still has to have the data.
+      if (new RegExp(`^${task}:.*data-plane address is not currently known`, 'm').test(errors())) {
+        context.diagnostic(`dockerd has rejected task ${task}`);
+        original = tasks();
+      }
       await assertWhole('node2', 'dockerd');
       await startSkeind('node2');
     });
