@@ -10,6 +10,7 @@ import { KeyManager } from './keymanager.ts';
 import { Loop, type LoopContext } from './loop.ts';
 import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orchestrator/index.ts';
 import { Scheduler } from './scheduler/index.ts';
+import { TaskRecall } from './volumes/recall.ts';
 import { ClaimRecorder } from './volumes/recorder.ts';
 import type { Survey } from './volumes/survey.ts';
 
@@ -29,6 +30,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
   const tasks = [
     // First, so that a task's successor finds its claims.
     new ClaimRecorder(options, options.survey),
+    new TaskRecall(options),
     new Orchestrator(options),
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine, options.survey),

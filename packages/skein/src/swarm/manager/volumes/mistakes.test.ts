@@ -91,6 +91,31 @@ class Swarm extends World {
 }
 
 for (const policy of ['wait', 'follow'])
+  for (const [ticks, state] of [
+    [1, 'READY'],
+    [2, 'STARTING'],
+  ] as const)
+    test(`${policy}: a restored task that is ${state} on its node does not start once a newer copy is known`, async () => {
+      await using swarm = await Swarm.with({ policy });
+      await swarm.scale(0n);
+      swarm.update(swarm.id(), (spec) => Object.assign(spec.mode.value ?? {}, { replicas: 1n }));
+      await swarm.pass(ticks);
+      assert.equal(swarm.ps(), `n1 ${state}`);
+      const restore = swarm.backUp();
+      swarm.setHost('n1', 'off');
+      await swarm.assign('n2', true);
+      await restore();
+      swarm.setHost('n1', 'off');
+      await swarm.pass(restartTicks);
+      swarm.setHost('n1', 'up');
+      await swarm.pass(restartTicks);
+      assert.match(swarm.ps(), /^PENDING volume data on host-n1 is not the newest copy: host-n2 has a newer one.*$/);
+      await swarm.finish(swarm.volumes.assign({ Volume: 'data', Node: 'n2', From: 'n1', Empty: false }, signal));
+      await swarm.pass(restartTicks);
+      assert.equal(swarm.ps(), 'n2 RUNNING');
+    });
+
+for (const policy of ['wait', 'follow'])
   test(`${policy}: after the restore of a backup from before a move, the task waits and names the newer copy`, async () => {
     await using swarm = await Swarm.with({ policy });
     const restore = swarm.backUp();
