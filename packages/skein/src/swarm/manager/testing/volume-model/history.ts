@@ -248,7 +248,8 @@ export class History {
   #removeCopy(volume: string, nodeId: string, force: boolean): void {
     const world = this.#world;
     const node = world.nodes.get(nodeId);
-    const copy = node.volumes.get(volume);
+    // The user can also give up a copy whose disk is missing.
+    const copy = node.volumes.get(volume) ?? this.#unmounted.get(nodeId)?.volumes.get(volume);
     world.command(`rm ${volume} on ${nodeId}${force ? ' by force' : ''}`, async (signal) => {
       await world.volumes.remove(volume, nodeId, signal, force);
       if (force) world.ledger.giveUp(volume);
