@@ -5,7 +5,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { satisfiesPlacement } from '../tasks.ts';
 import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
 import { copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
-import { createdPaths, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
+import { createdPaths, dataOf, policyOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
 import { isSlot, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
@@ -93,14 +93,18 @@ function inherited(
     const isFree = copies.some((copy) => copy.nodeId === nodeId && !ties(tx, kinds[copy.kind], service));
     return !taken.has(nodeId) && !isFree && !breaksConstraints(tx.get('node', nodeId), slot);
   };
-  const filled = valid
-    .filter(({ isEmpty, kind }) => !isEmpty && kind === 'local')
-    .filter(
-      ({ identity: own }) =>
-        !valid.some(({ identity }) => own && identity?.data === own.data && identity.generation > own.generation),
+  const outdated = valid
+    .filter(({ identity: own }) =>
+      valid.some(({ identity }) => own && identity?.data === own.data && identity.generation > own.generation),
     )
     .map(idOf);
-  const known = [...new Set(writers.map(idOf))];
+  const filled = valid
+    .filter(({ isEmpty, kind, nodeId }) => !isEmpty && kind === 'local' && !outdated.includes(nodeId))
+    .map(idOf);
+  // An outdated copy still names its last writer. With `wait`, it counts, so that the user has to choose.
+  const isPast = ({ isOwner = false, nodeId }: User): boolean =>
+    isOwner && outdated.includes(nodeId) && policyOf(tx, service) !== 'wait';
+  const known = [...new Set(writers.filter((user) => !isPast(user)).map(idOf))];
   const isEmpty = (nodeId: string): boolean => copies.some((copy) => copy.nodeId === nodeId && copy.isEmpty);
   const isShared = copies.some(({ kind }) => kind === 'free');
   const unseen = unseenSuccessor(claims, inventories, volume);

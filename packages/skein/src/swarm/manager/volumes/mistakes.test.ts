@@ -115,6 +115,19 @@ for (const policy of ['wait', 'follow'])
       assert.equal(swarm.ps(), 'n2 RUNNING');
     });
 
+for (const policy of ['wait', 'follow', 'share'])
+  for (const newest of ['n2', 'n3'])
+    test(`${policy}: of two copies that only the disks know, a new service never takes the one before ${newest}'s`, async () => {
+      await using swarm = await Swarm.with();
+      for (const node of ['n2', 'n3']) {
+        const identity = { data: 'same', generation: node === newest ? 2 : 1, owner: 'gone.1' };
+        swarm.nodes.get(node).volumes.set('files', { writes: [0], identity });
+      }
+      await swarm.deploy(withVolumes('heir', ['files'], { policy }));
+      if (policy === 'wait') assert.match(swarm.ps('heir'), /^PENDING .* different copies on host-n2, host-n3/);
+      else assert.equal(swarm.ps('heir'), `${newest} RUNNING`);
+    });
+
 for (const policy of ['wait', 'follow'])
   test(`${policy}: after the restore of a backup from before a move, the task waits and names the newer copy`, async () => {
     await using swarm = await Swarm.with({ policy });
