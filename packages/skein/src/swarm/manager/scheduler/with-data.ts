@@ -184,7 +184,7 @@ export class DataPlacement {
     const { tx, inventories } = situation;
     const follows = policyOf(tx, slot.service) === 'follow';
     // With `follow`, constraints count more than another service's data.
-    const hosts = hostsOf(tx, slot, this.#placedWith).filter(
+    const hosts = hostsOf(tx, slot, this.#placedWith, inventories).filter(
       ({ nodeIds: [nodeId = ''] }) => !follows || !breaksConstraints(tx.get('node', nodeId), slot),
     );
     const all = homesOf(tx, slot, inventories, this.#placedWith, hosts);

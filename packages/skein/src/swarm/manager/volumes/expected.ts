@@ -21,7 +21,7 @@ import {
 } from './claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor } from './copies.ts';
 import { type Datum, dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
-import { isSlot, type PlacedWith } from './users.ts';
+import { isSlot, ownersOf, type PlacedWith } from './users.ts';
 
 /** More names would not help. */
 const namedNodes = 3;
@@ -129,10 +129,15 @@ export function remarkOf(
   const left = claims
     .ofSlot(serviceName(slot.service), slot.slot)
     .filter((claim) => claim.state !== State.GIVEN_UP && claim.nodeId !== nodeId && written.includes(claim.volume));
+  const unclaimed = expected.flatMap(({ volume, beside }) =>
+    ownersOf(tx, volume, inventories)
+      .filter((owner) => isSlot(owner, slot) && ![nodeId, ...beside].includes(owner.nodeId))
+      .map((owner) => ({ ...owner, volume })),
+  );
   const isKnown = (volume: string, id: string): boolean =>
     inventories.has(id) || claims.ofVolume(volume).some((claim) => claim.nodeId === id);
   const remarks = [
-    ...left.map((claim) => `the old ${claim.volume} is on ${nodeName(tx, claim.nodeId)}`),
+    ...[...left, ...unclaimed].map((old) => `the old ${old.volume} is on ${nodeName(tx, old.nodeId)}`),
     ...expected.flatMap(({ volume, beside }) =>
       beside.map(
         (id) =>

@@ -6,7 +6,7 @@ import { satisfiesPlacement } from '../tasks.ts';
 import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
 import { copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
 import { createdPaths, dataOf, policyOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
-import { isSlot, type PlacedWith, type User, usersOf } from './users.ts';
+import { isSlot, ownersOf, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
 export interface Home {
@@ -40,7 +40,12 @@ export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume
 }
 
 /** @returns the volumes for which a job or a reader goes to another service, because that writes their only valid copy. */
-export function hostsOf(tx: ReadTransaction, slot: SlotSpec, placed: PlacedWith = () => []): Home[] {
+export function hostsOf(
+  tx: ReadTransaction,
+  slot: SlotSpec,
+  placed: PlacedWith = () => [],
+  inventories: Inventories = new Map(),
+): Home[] {
   return dataOf(tx, slot).flatMap(({ volume, role }) => {
     if (role === Role.WRITER || isPath(volume)) return [];
     const isOther = (user: User): boolean =>
@@ -48,7 +53,9 @@ export function hostsOf(tx: ReadTransaction, slot: SlotSpec, placed: PlacedWith 
     const claims = claimsIn(tx).ofVolume(volume).filter(isCurrent);
     const writers = [Role.WRITER, ...(role === Role.READER ? [Role.JOB] : [])]
       .flatMap((wanted) =>
-        [claims, placed(volume)].map((users) => users.filter((user) => user.role === wanted && isOther(user))),
+        [claims, placed(volume), ownersOf(tx, volume, inventories)].map((users) =>
+          users.filter((user) => user.role === wanted && isOther(user)),
+        ),
       )
       .find((users) => users.length > 0);
     const nodeIds = [...new Set(writers?.map(idOf))];
@@ -62,7 +69,7 @@ export function homesOf(
   slot: SlotSpec,
   inventories: Inventories,
   placed: PlacedWith = () => [],
-  hosts = hostsOf(tx, slot, placed),
+  hosts = hostsOf(tx, slot, placed, inventories),
 ): Home[] {
   const others = volumesOf(tx, slot).filter((volume) => !hosts.some((host) => host.volume === volume));
   return [

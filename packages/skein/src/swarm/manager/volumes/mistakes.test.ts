@@ -128,6 +128,24 @@ for (const policy of ['wait', 'follow', 'share'])
       else assert.equal(swarm.ps('heir'), `${newest} RUNNING`);
     });
 
+test('a job waits for a copy whose writer only the disk knows', async () => {
+  await using swarm = await Swarm.with();
+  swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
+  swarm.setActive('n1', 'n3');
+  await swarm.deploy(withVolumes('app', ['files']));
+  const job = withVolumes('job', ['files']);
+  asJob(job);
+  await swarm.deploy(job);
+  assert.match(swarm.ps('job'), /^PENDING volume files is on host-n2, which is drained/);
+});
+
+test('a task that fails over names its old copy, whose writer only the disk knows', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  swarm.nodes.get('n2').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
+  swarm.setActive('n1');
+  assert.match(await swarm.deploy(withVolumes('app', ['data'], { policy: 'follow' })), /the old data is on host-n2/);
+});
+
 for (const policy of ['wait', 'follow'])
   test(`${policy}: after the restore of a backup from before a move, the task waits and names the newer copy`, async () => {
     await using swarm = await Swarm.with({ policy });

@@ -32,8 +32,13 @@ export function placedOn(tx: ReadTransaction, nodeId: string, volume: string): U
 }
 
 export function usersOf(tx: ReadTransaction, volume: string, inventories: Inventories, placed: PlacedWith): User[] {
+  return [...claimsIn(tx).ofVolume(volume).filter(isCurrent), ...ownersOf(tx, volume, inventories), ...placed(volume)];
+}
+
+/** @returns the writers that only their copies name, as after a restore. */
+export function ownersOf(tx: ReadTransaction, volume: string, inventories: Inventories): User[] {
   const claims = claimsIn(tx).ofVolume(volume);
-  const owners = copiesOf(inventories, volume).flatMap(({ nodeId, identity }) => {
+  return copiesOf(inventories, volume).flatMap(({ nodeId, identity }) => {
     const [, service, slot] = /^(.+)\.(\d+)$/.exec(identity?.owner ?? '') ?? [];
     const isClaimed = claims.some(
       (claim) => claim.nodeId === nodeId && (claim.data === identity?.data || !isSettled(claim)),
@@ -41,7 +46,6 @@ export function usersOf(tx: ReadTransaction, volume: string, inventories: Invent
     if (!service || !slot || identity?.successor || isClaimed) return [];
     return { service, slot: BigInt(slot), nodeId, kind: Kind.LOCAL, role: Role.WRITER, isOwner: true };
   });
-  return [...claims.filter(isCurrent), ...owners, ...placed(volume)];
 }
 
 /** The services of a stack ask to share a volume by mounting it, unless a label says otherwise. */
