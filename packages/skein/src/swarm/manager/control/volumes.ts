@@ -220,7 +220,9 @@ export class VolumeControl implements VolumeRequests {
   async remove(volume: string, node: string, signal: AbortSignal, force = false): Promise<void> {
     this.#requireLeader();
     const nodeId = this.#nodeId(node);
-    const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === nodeId });
+    // A node lists a container's anonymous volume only when it measures it.
+    const measure = (): string[] => (/^[0-9a-f]{64}$/.test(volume) ? [volume] : []);
+    const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === nodeId, measure });
     const copy = copyIn(inventories.get(nodeId), volume);
     const isOnDisk = this.#store.view((tx) => {
       if (moveOf(tx, volume, nodeId))
@@ -237,6 +239,15 @@ export class VolumeControl implements VolumeRequests {
           'Conflict',
           `volume ${volume} on ${node} is not stale, and service ${service} may need its data: see "skein volume ls --cluster". To give the data up, add --force`,
         );
+      // The node or its disk may be back when the order arrives, with a copy that nobody has checked.
+      if (!copy && !row && !force) {
+        if (inventories.has(nodeId)) throw new SkeinError('NotFound', `get ${volume}: no such volume`);
+        if (silent.has(nodeId))
+          throw new SkeinError(
+            'Unavailable',
+            `cannot check volume ${volume} on ${node}: ${silent.get(nodeId)}. Try again, or run "docker volume rm" there`,
+          );
+      }
       // Only its claims are left of a copy that is missing.
       return silent.has(nodeId) || copy !== undefined || (inventories.has(nodeId) && row === undefined);
     });

@@ -128,6 +128,19 @@ for (const policy of ['wait', 'follow', 'share'])
       else assert.equal(swarm.ps('heir'), `${newest} RUNNING`);
     });
 
+test('volume rm --node leaves a copy alone that turns up after its check', async () => {
+  await using swarm = await Swarm.with();
+  const { volumes } = swarm.nodes.get('n2');
+  const removal = swarm.volumes.remove('data', 'n2', signal);
+  volumes.set('data', { writes: [0] });
+  await assert.rejects(swarm.finish(removal), /get data: no such volume/);
+  swarm.setHost('n2', 'off');
+  const blind = swarm.volumes.remove('data', 'n2', signal);
+  swarm.setHost('n2', 'up');
+  await assert.rejects(swarm.finish(blind), /cannot check volume data on n2: it is down/);
+  assert.ok(volumes.has('data'));
+});
+
 test('a job waits for a copy whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with();
   swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
