@@ -80,7 +80,7 @@ async function migrateWithKills(
     swarm.docker('node1', 'service ps --no-trunc --format {{.ID}}:{{.Node}} on-node1 on-node2');
   const errors = (): string =>
     swarm.docker('node1', 'service ps --no-trunc --format {{.ID}}:{{.Error}} on-node1 on-node2');
-  let original = tasks();
+  const original = tasks();
   const assertWhole = async (host: string, engine: 'dockerd' | 'skeind'): Promise<void> => {
     const root = swarm.docker(host, 'info --format {{.DockerRootDir}}');
     assert.equal(root, engine === 'dockerd' ? join(dataOf(host), 'docker') : dataOf(host));
@@ -133,7 +133,6 @@ async function migrateWithKills(
   });
   for (const step of undoneSteps) {
     await context.test(`a worker returns after a kill in step ${step} of ${stepsThere}`, async () => {
-      const task = swarm.docker('node1', 'service ps --quiet --no-trunc --filter desired-state=running on-node2');
       await swarm.killAt('node2', step);
       if (step >= 4)
         assert.match(readFileSync(join(swarm.directory('node2'), 'heartbeats.log'), 'utf8'), /takes the heartbeats/);
@@ -144,11 +143,6 @@ async function migrateWithKills(
         swarm.docker('node1', 'swarm update --dispatcher-heartbeat 20s');
       }
       swarm.migrate('node2', ['--undo']);
-      // A starting dockerd may reject its task (ADR 22). The replacement still has to have the data.
-      if (new RegExp(`^${task}:.*data-plane address is not currently known`, 'm').test(errors())) {
-        context.diagnostic(`dockerd has rejected task ${task}`);
-        original = tasks();
-      }
       await assertWhole('node2', 'dockerd');
       await startSkeind('node2');
     });
