@@ -61,6 +61,9 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
     assert.equal(await sh('docker run --rm -v copy:/data ubuntu cat /data/file', 'node3'), 'rows');
     assert.equal(await sh('skein volume export copy | tar -xO ./file', 'node3'), 'rows');
     await fails(`skein volume rm --node ${home} data`, /db.1 uses volume data/);
+    const anonymous = await sh('docker volume create', 'node3');
+    await sh(`skein volume rm --node node3 ${anonymous}`);
+    assert.equal(await sh(`docker volume ls -q -f name=${anonymous}`, 'node3'), '');
     await fails('skein volume move dta node1', /no node that answers has a valid volume dta/);
     await fails('skein volume import --node node3 --input data.tar copy', /has a volume copy with files/);
     await fails('head -c 100000 data.tar | skein volume import --node node2 cut', /Unexpected EOF/);

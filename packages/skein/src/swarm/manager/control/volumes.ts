@@ -240,14 +240,13 @@ export class VolumeControl implements VolumeRequests {
           `volume ${volume} on ${node} is not stale, and service ${service} may need its data: see "skein volume ls --cluster". To give the data up, add --force`,
         );
       // The node or its disk may be back when the order arrives, with a copy that nobody has checked.
-      if (!copy && !row && !force) {
-        if (inventories.has(nodeId)) throw new SkeinError('NotFound', `get ${volume}: no such volume`);
-        if (silent.has(nodeId))
-          throw new SkeinError(
-            'Unavailable',
-            `cannot check volume ${volume} on ${node}: ${silent.get(nodeId)}. Try again, or run "docker volume rm" there`,
-          );
-      }
+      if (silent.has(nodeId) && !force)
+        throw new SkeinError(
+          'Unavailable',
+          `cannot check volume ${volume} on ${node}: ${silent.get(nodeId)}. Try again, or run "docker volume rm" there`,
+        );
+      if (inventories.has(nodeId) && !copy && !row && !force)
+        throw new SkeinError('NotFound', `get ${volume}: no such volume`);
       // Only its claims are left of a copy that is missing.
       return silent.has(nodeId) || copy !== undefined || (inventories.has(nodeId) && row === undefined);
     });
