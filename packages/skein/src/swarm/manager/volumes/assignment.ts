@@ -104,8 +104,13 @@ function chosenCopy(
     return { data: '', generation, need: Need.ANY };
   const isOld = copy?.identity?.successor !== undefined || isStale(claimsIn(tx), volume, to);
   const [user] = users;
-  if (user && copy && !isOld && copy.identity?.data === user.data)
-    return { data: user.data, generation: user.generation, need: user.need };
+  if (user && copy && !isOld && copy.identity?.data === user.data) {
+    // A writer that joins has to leave a trace on the disk, for a store that forgets this decision.
+    const isJoined = former?.role === Role.WRITER && copy.identity.generation >= user.generation;
+    return isJoined
+      ? { data: user.data, generation, need: Need.CHOSEN }
+      : { data: user.data, generation: user.generation, need: user.need };
+  }
   const data = former?.data || copy?.identity?.data || newObjectId();
   return { data, generation, need: !copy || (mayBeEmpty && isOld) ? Need.EMPTY : Need.CHOSEN };
 }

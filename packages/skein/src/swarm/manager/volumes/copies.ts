@@ -1,7 +1,7 @@
 /** Finds the copies of a volume in the nodes' answers. */
 import { lastGeneration, type Successor, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
 import type { Inventory, NodeVolume } from '../../rpc/index.ts';
-import { type Claims, isCurrent } from './claims.ts';
+import { type Claims, isCurrent, isSettled, Role } from './claims.ts';
 
 /** By node ID. */
 export type Inventories = ReadonlyMap<string, Inventory>;
@@ -40,8 +40,12 @@ export function unseenSuccessor(
   if (!last) return undefined;
   const accounts = (each: Pick<VolumeIdentity, 'generation' | 'successor'> | undefined): boolean =>
     each !== undefined && !each.successor && each.generation >= last.generation;
+  // The claim of a reader or a job leads no other slot to that copy.
+  const leading = claims
+    .ofVolume(volume)
+    .filter((claim) => claim.role === Role.WRITER || !isSettled(claim) || claim.generation !== last.generation);
   const isSeen =
-    claims.ofVolume(volume).some((claim) => isCurrent(claim) && (claim.nodeId === last.nodeId || accounts(claim))) ||
+    leading.some((claim) => isCurrent(claim) && (claim.nodeId === last.nodeId || accounts(claim))) ||
     copies.some(({ nodeId, identity, isEmpty }) =>
       nodeId === last.nodeId ? identity && !identity.successor : !isEmpty && accounts(identity),
     ) ||

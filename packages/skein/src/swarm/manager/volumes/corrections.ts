@@ -14,6 +14,7 @@ import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
 import { donorsOn } from './adoption.ts';
 import {
+  type Claims,
   claimsIn,
   isCurrent,
   isPath,
@@ -87,11 +88,13 @@ class Correction {
   readonly #inventory: Inventory;
   readonly #copies: ReadonlyMap<string, NodeVolume>;
   readonly #hasIdentities: boolean;
+  readonly #uncorrected: Claims;
 
   constructor(tx: WriteTransaction, nodeId: string, inventory: Inventory) {
     this.#tx = tx;
     this.#nodeId = nodeId;
     this.#inventory = inventory;
+    this.#uncorrected = claimsIn(tx);
     this.#copies = new Map(inventory.volumes.map((volume) => [volume.name, volume]));
     this.#hasIdentities = hasFeature(tx.get('node', nodeId) ?? {}, 'volume-identity');
   }
@@ -185,18 +188,22 @@ class Correction {
         claim.nodeId === this.#nodeId && (claim.data === '' || claim.data === data || claim.need === Need.EMPTY),
     );
     const current = claims.filter((claim) => isCurrent(claim) && claim.data === data);
-    if (isExpected || isExplained) return [];
+    // In a generation that the store has forgotten, the owner may have joined the copy of another slot.
+    const isRemembered = this.#uncorrected
+      .ofVolume(volume)
+      .some((claim) => claim.nodeId === this.#nodeId && claim.generation >= generation);
+    if (isExpected || (isExplained && isRemembered)) return [];
     const common = { volume, nodeId: this.#nodeId, data, generation };
     const ofOwner = claims.filter(
       (claim) =>
         isCurrent(claim) && claim.data !== '' && claim.nodeId !== this.#nodeId && slotName(claim) === identity.owner,
     );
-    const related = [...current, ...ofOwner];
+    const related = isExplained ? ofOwner : [...current, ...ofOwner];
     const [first] = related;
     const outdated = related.find((claim) => claim.generation < generation);
     if (outdated)
       return [newClaim(tx, { ...common, state: State.NEWER, service: outdated.service, slot: outdated.slot })];
-    if (!first || identity.successor || lastGeneration(identity) === first.generation) return [];
+    if (isExplained || !first || identity.successor || lastGeneration(identity) === first.generation) return [];
     return [
       newClaim(tx, { ...common, state: State.LEFT, need: Need.CHOSEN, service: first.service, slot: first.slot }),
     ];

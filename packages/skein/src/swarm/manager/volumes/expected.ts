@@ -105,11 +105,13 @@ function copyFor(situation: Situation, slot: SlotSpec, { volume, role }: Datum, 
 function besideOf({ tx, inventories }: Situation, volume: string, nodeId: string): string[] {
   const claims = claimsIn(tx);
   const isEmpty = (id: string): boolean => copyIn(inventories.get(id), volume)?.isEmpty === true;
+  const unseen = unseenSuccessor(claims, inventories, volume);
   const nodeIds = new Set([
     ...claims.ofVolume(volume).flatMap((claim) => (isCurrent(claim) && claim.role !== Role.READER ? claim.nodeId : [])),
     ...copiesOf(inventories, volume).flatMap((copy) =>
       copy.identity?.successor || copy.kind !== 'local' ? [] : copy.nodeId,
     ),
+    ...(unseen && !inventories.has(unseen.nodeId) ? [unseen.nodeId] : []),
     ...tx.list('node').flatMap((node) => (hasFeature(node, 'volumes') && !inventories.has(node.id) ? node.id : [])),
   ]);
   return [...nodeIds]
@@ -174,10 +176,7 @@ export function disagreementOf(
       const verdict = checkCopy(expected, facts, '');
       if ('fault' in verdict) refusal = verdict;
     }
-    const isRival = claimsIn(tx)
-      .ofVolume(volume)
-      .some((claim) => claim.nodeId === nodeId && claim.state === State.NEWER);
-    if (isRival) refusal ??= { fault: 'lost', text: 'is newer than the copy that its service has' };
+    if (isRival(tx, volume, nodeId)) refusal ??= { fault: 'lost', text: 'is newer than the copy that its service has' };
     if (!refusal) continue;
     const newest = newestOf(tx, inventories, expected);
     const remedy = remedyFor({ tx, inventories }, volume, nodeId, newest);
@@ -187,6 +186,15 @@ export function disagreementOf(
     };
   }
   return undefined;
+}
+
+/** @returns whether a copy waits for the user's choice. One that another slot has written all along stays in use. */
+function isRival(tx: ReadTransaction, volume: string, nodeId: string): boolean {
+  const here = claimsIn(tx)
+    .ofVolume(volume)
+    .filter((claim) => claim.nodeId === nodeId);
+  const written = here.flatMap((claim) => (isCurrent(claim) && claim.role === Role.WRITER ? claim.data : []));
+  return here.some(({ state, data }) => state === State.NEWER && !written.includes(data));
 }
 
 /** A newer copy may have begun empty. So only one that a move or a user has put in this one's place is recommended. */

@@ -141,6 +141,62 @@ test('volume rm --node leaves a copy alone that turns up after its check', async
   assert.ok(volumes.has('data'));
 });
 
+test('volume rm --node does not trust the store that a copy is stale', async () => {
+  await using swarm = await Swarm.with();
+  await swarm.move('n2');
+  swarm.setHost('n1', 'off');
+  const blind = swarm.volumes.remove('data', 'n1', signal);
+  swarm.setHost('n1', 'up');
+  await assert.rejects(swarm.finish(blind), /cannot check volume data on n1: it is down/);
+  assert.ok(swarm.nodes.get('n1').volumes.has('data'));
+});
+
+for (const way of ['a failover', 'assign'])
+  for (const choice of ['n1', 'n2'])
+    test(`a restore forgets that ${way} took a slot to another's copy: only that slot waits, until ${choice} is chosen`, async () => {
+      await using swarm = await Swarm.with({ policy: 'follow' });
+      swarm.setActive('n1', 'n2');
+      await swarm.deploy(withVolumes('other', ['data'], { policy: 'follow', change: constrain('node.id==n2') }));
+      const assign = async (Node: string) => {
+        await swarm.finish(swarm.volumes.assign({ Volume: 'data', Node, From: 'n1', Empty: false }, signal));
+        swarm.ledger.giveUp('data');
+      };
+      await swarm.scale(0n);
+      const restore = swarm.backUp();
+      swarm.setHost('n1', 'off');
+      if (way === 'assign') await assign('n2');
+      await swarm.scale(1n);
+      await swarm.pass(restartTicks);
+      assert.match(swarm.ps(), /^n2 RUNNING/);
+      await restore();
+      swarm.setHost('n1', 'up');
+      await swarm.scale(1n);
+      swarm.update(swarm.id('other'), (spec) => setImage(spec, 'other:2'));
+      await swarm.pass(restartTicks);
+      assert.match(swarm.ps(), /^PENDING volume data on host-n1 is not the newest copy: host-n2 has a newer one/);
+      assert.equal(swarm.ps('other'), 'n2 RUNNING');
+      await assign(choice);
+      await swarm.pass(restartTicks);
+      assert.deepEqual([swarm.ps(), swarm.ps('other')], [`${choice} RUNNING`, 'n2 RUNNING']);
+      assert.deepEqual(await swarm.ls(), [`data n1 ${choice === 'n1' ? 'current' : 'stale'}`, 'data n2 current']);
+    });
+
+for (const policy of ['wait', 'follow'])
+  test(`${policy}: a writer hears of data that has moved to a removed node with only a reader`, async () => {
+    await using swarm = await Swarm.with();
+    swarm.control.removeService(swarm.id());
+    await swarm.pass(6);
+    swarm.store.update((tx) => changeClaims(tx, () => []));
+    await swarm.deploy(withVolumes('reader', ['data'], { mount: { readOnly: true } }));
+    await swarm.move('n2');
+    swarm.setHost('n2', 'off');
+    await swarm.control.removeNode('n2', true);
+    assert.match(
+      await swarm.deploy(withVolumes('db', ['data'], { policy })),
+      policy === 'wait' ? /has to wait: volume data is on host-n2, which was removed/ : /host-n2 has another volume/,
+    );
+  });
+
 test('a job waits for a copy whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with();
   swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
