@@ -62,9 +62,10 @@ export function assignCopy(tx: WriteTransaction, assignment: Assignment): { grou
       ? `the copy of ${each} on ${nodeName(tx, to)} lacks what was written since it was moved away. To undo this: skein volume assign ${each} ${nodeName(tx, group.nodeId)}`
       : [];
   });
+  const isReplaced = group.nodeId !== to || [...copies.values()].some(({ need }) => need === Need.EMPTY);
   // A task that has not started may wait for the former copy.
   const tasks = tasksUsing(tx, group.nodeId, group.volumes).filter(
-    (task) => group.nodeId !== to || stateOf(task) < TaskState.RUNNING,
+    (task) => isReplaced || stateOf(task) < TaskState.RUNNING,
   );
   // One that is failing over would undo the decision.
   const leaving = group.claims.flatMap((claim) =>

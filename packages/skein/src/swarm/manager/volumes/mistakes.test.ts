@@ -197,6 +197,17 @@ for (const policy of ['wait', 'follow'])
     );
   });
 
+test('assign --empty also replaces a task that still runs on the copy which it sets aside', async () => {
+  await using swarm = await Swarm.with();
+  const identity = swarm.nodes.get('n1').volumes.get('data')?.identity ?? assert.fail();
+  const successor = { how: 'assigned', nodeId: 'n3', node: 'host-n3', generation: identity.generation + 1 };
+  Object.assign(identity, { successor });
+  await swarm.finish(swarm.volumes.assign({ Volume: 'data', Node: 'n1', From: 'n1', Empty: true }, signal));
+  swarm.ledger.choose('data', '');
+  await swarm.pass(restartTicks);
+  assert.deepEqual([swarm.ps(), await swarm.ls()], ['n1 RUNNING', ['data n1 current', 'data.replaced n1 untracked']]);
+});
+
 test('a job waits for a copy whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with();
   swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });

@@ -229,8 +229,11 @@ export class History {
 
   #assign(request: Parameters<World['volumes']['assign']>[0], isDecision: boolean): void {
     this.#world.command(`assign ${JSON.stringify(request)}`, async (signal) => {
+      // The disk may change after its node has answered.
+      const disks = new Map(this.#world.nodes.all.map(([id, { disk }]) => [id, disk]));
       const { Volumes, NodeID } = await this.#world.volumes.assign(request, signal);
-      if (!request.Empty) for (const volume of Volumes) this.#world.ledger.revive(NodeID, volume);
+      for (const disk of request.Empty ? [] : [disks.get(NodeID), this.#world.nodes.get(NodeID).disk])
+        for (const volume of Volumes) this.#world.ledger.revive(disk?.volumes.get(volume));
       if (isDecision) for (const volume of Volumes) this.#world.ledger.choose(volume, request.Empty ? '' : NodeID);
     });
   }

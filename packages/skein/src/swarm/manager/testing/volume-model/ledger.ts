@@ -67,7 +67,9 @@ export class Ledger {
       !this.#world.nodes.all.some(
         ([id, node]) => this.#world.isUp(id) && node.volumes.get(volume)?.writes.includes(write),
       );
-    if (this.isRestored && this.#owed(task).some(isHidden)) this.#blind.add(task.id);
+    // The writer of a guest's data may be deployed again before the guest starts.
+    const owed = writes(task) ? this.#owed(task) : [...this.#last.values()];
+    if (this.isRestored && owed.some(isHidden)) this.#blind.add(task.id);
   }
 
   write(task: Task): void {
@@ -116,8 +118,8 @@ export class Ledger {
   }
 
   /** The user has asked for this copy, whatever it is. */
-  revive(nodeId: string, volume: string): void {
-    this.#moved.delete(this.#copy(nodeId, volume) ?? { writes: [] });
+  revive(copy: FakeVolume | undefined): void {
+    if (copy) this.#moved.delete(copy);
   }
 
   /** The user has decided against what was written so far, on one node or on all. */
