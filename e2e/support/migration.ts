@@ -34,15 +34,10 @@ export class MigratingSwarm implements AsyncDisposable {
     await using starting = new AsyncDisposableStack();
     const cluster = starting.use(await Cluster.start(name, nodes, { daemons: false }));
     const swarm = new MigratingSwarm(cluster);
-    await Promise.all(
-      swarm.hosts.map(async (host, index) => {
-        await startDockerd(cluster, host, {
-          version,
-          imageStore: imageStores[index % imageStores.length] ?? 'classic',
-        });
-        await cluster.lab.startDaemon(host);
-      }),
-    );
+    // One at a time: dockerd gives up on a containerd that has to share an emulated processor.
+    for (const [index, host] of swarm.hosts.entries())
+      await startDockerd(cluster, host, { version, imageStore: imageStores[index % imageStores.length] ?? 'classic' });
+    await Promise.all(swarm.hosts.map((host) => cluster.lab.startDaemon(host)));
     const { address = '' } = cluster.lab.hosts()[0] ?? {};
     swarm.docker('node1', `swarm init --advertise-addr ${address}`);
     for (const [index, host] of swarm.hosts.entries()) {
