@@ -102,8 +102,16 @@ export function newClaim(
   return create(VolumeClaimSchema, { ...fields, hostname: nodeName(tx, fields.nodeId) });
 }
 
+/** Once a slot has no other copy, there is nothing to choose. The claim would only hide the newer copy from its tasks. */
+function withoutUnopposed(claims: readonly VolumeClaim[]): VolumeClaim[] {
+  const isOpposed = ({ volume, service, slot }: VolumeClaim): boolean =>
+    claims.some((each) => isCurrent(each) && each.volume === volume && each.service === service && each.slot === slot);
+  return claims.filter((claim) => claim.state !== State.NEWER || isOpposed(claim));
+}
+
 /** Stores the claims, unless they are the stored ones. Beyond the limit, the oldest ones of removed services go first. */
-export function writeClaims(tx: WriteTransaction, claims: readonly VolumeClaim[]): void {
+export function writeClaims(tx: WriteTransaction, wanted: readonly VolumeClaim[]): void {
+  const claims = withoutUnopposed(wanted);
   const [cluster] = tx.list('cluster');
   const stored = cluster?.volumeClaims ?? [];
   if (!cluster || (claims.length === stored.length && claims.every((claim, index) => claim === stored[index]))) return;

@@ -152,12 +152,7 @@ class Correction {
     const isOther =
       (outranks && claim.state !== State.NEWER && isStale(claimsIn(this.#tx), claim.volume, this.#nodeId)) ||
       (claim.data !== '' && (identity?.data !== claim.data || identity.generation > claim.generation));
-    const isUnopposed =
-      claim.state === State.NEWER &&
-      !claimsIn(this.#tx)
-        .ofSlot(claim.service, claim.slot)
-        .some((each) => isCurrent(each) && each.volume === claim.volume);
-    if (isOther || isUnopposed) return [];
+    if (isOther) return [];
     const how = hows[claim.state];
     const isMarked = isRetired(identity) || identity?.successor?.how === how;
     if (identity && (isMarked || !isStale(claimsIn(this.#tx), claim.volume, this.#nodeId)))

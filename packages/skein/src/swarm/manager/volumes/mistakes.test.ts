@@ -208,6 +208,19 @@ test('assign --empty also replaces a task that still runs on the copy which it s
   assert.deepEqual([swarm.ps(), await swarm.ls()], ['n1 RUNNING', ['data n1 current', 'data.replaced n1 untracked']]);
 });
 
+test('after a restore, removing the older copy leads the task to the newer one', async () => {
+  await using swarm = await Swarm.with();
+  const restore = swarm.backUp();
+  await swarm.move('n2');
+  await restore();
+  await swarm.pass(restartTicks);
+  const removal = swarm.volumes.remove('data', 'n1', signal, true);
+  // A task may be placed before n2 has answered again, and a claim would keep it from that copy.
+  assert.deepEqual(await swarm.finish(removal.then(() => swarm.store.view(claimsIn).all)), []);
+  await swarm.pass(restartTicks);
+  assert.deepEqual([swarm.ps(), await swarm.ls()], ['n2 RUNNING', ['data n2 current']]);
+});
+
 test('a job waits for a copy whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with();
   swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
