@@ -4,7 +4,7 @@ import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import type { WriteTransaction } from '../../store/index.ts';
-import { isOnNode, stateOf } from '../tasks.ts';
+import { stateOf } from '../tasks.ts';
 import {
   claimsIn,
   isCurrent,
@@ -22,7 +22,7 @@ import {
 } from './claims.ts';
 import { copyIn, generationsOf } from './copies.ts';
 import { userOf } from './data.ts';
-import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksUsing } from './groups.ts';
+import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
 import { writeMove } from './mover.ts';
 import { mayWriteTogether, placedOn, type User } from './users.ts';
 
@@ -68,11 +68,7 @@ export function assignCopy(tx: WriteTransaction, assignment: Assignment): { grou
     (task) => isReplaced || stateOf(task) < TaskState.RUNNING,
   );
   // One that is failing over would undo the decision.
-  const leaving = group.claims.flatMap((claim) =>
-    tx
-      .tasksByService(userOf(tx, claim)?.service.id ?? '')
-      .filter((task) => task.slot === claim.slot && isOnNode(task) && task.nodeId !== group.nodeId),
-  );
+  const leaving = tasksElsewhere(tx, group.claims);
   replaceTasks(tx, [...new Set([...tasks, ...leaving])], now);
   rehome(tx, group, to, State.GIVEN_UP, (each) => copies.get(each) ?? {});
   return { group, warnings };

@@ -218,9 +218,15 @@ function remedyFor(
   );
   const identity = copyIn(inventories.get(nodeId), volume)?.identity;
   const there = nodeName(tx, newest);
-  return isRetired(identity) && identity?.successor?.nodeId === newest && !isSplit
+  const successor = identity?.successor?.nodeId === newest ? identity.successor : undefined;
+  const choice = `compare them in "skein volume ls --cluster", and choose with ${assign('NODE')}`;
+  // A move may have failed after it had sealed its source.
+  const target = copyIn(inventories.get(newest), volume);
+  if (successor && target && (target.identity?.generation ?? 0) < successor.generation)
+    return `${there} has only an older one: ${choice}`;
+  return isRetired(identity) && successor && !isSplit
     ? `the newest one is on ${there}: use it with ${assign(there)}, or name another node if that copy is lost for good`
-    : `${there} has a newer one: compare them in "skein volume ls --cluster", and choose with ${assign('NODE')}`;
+    : `${there} has a newer one: ${choice}`;
 }
 
 /** @returns the node whose copy has followed the expected one, as far as the nodes and the store tell. */

@@ -36,6 +36,14 @@ export function tasksUsing(tx: ReadTransaction, nodeId: string, volumes: readonl
   });
 }
 
+/** @returns the tasks that the slots of these claims have on other nodes. */
+export const tasksElsewhere = (tx: ReadTransaction, claims: readonly VolumeClaim[]): Task[] =>
+  claims.flatMap((claim) =>
+    tx
+      .tasksByService(userOf(tx, claim)?.service.id ?? '')
+      .filter((task) => task.slot === claim.slot && isOnNode(task) && task.nodeId !== claim.nodeId),
+  );
+
 /** Stops the tasks, and gives each slot a new one, whatever its restart policy says. The scheduler decides when it starts. */
 export function replaceTasks(tx: WriteTransaction, tasks: readonly Task[], now: number): void {
   for (const { id, serviceId, slot } of tasks.filter(isWanted)) {

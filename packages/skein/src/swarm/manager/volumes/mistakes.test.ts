@@ -221,6 +221,32 @@ test('after a restore, removing the older copy leads the task to the newer one',
   assert.deepEqual([swarm.ps(), await swarm.ls()], ['n2 RUNNING', ['data n2 current']]);
 });
 
+test('a move fails if its writer is about to start on a new volume elsewhere', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  swarm.setActive('n2');
+  await swarm.pass(4);
+  assert.match(swarm.ps(), /^n2 READY/);
+  swarm.setActive('n2', 'n3');
+  await swarm.move('n3');
+  assert.match(swarm.store.view(movesIn)[0]?.error ?? '', /^db.1 is failing over to host-n2/);
+  await swarm.finish(swarm.volumes.assign({ Volume: 'data', Node: 'n1', From: '', Empty: false }, signal));
+  swarm.ledger.choose('data', 'n1');
+  swarm.setActive('n1');
+  await swarm.pass(restartTicks);
+  assert.equal(swarm.ps(), 'n1 RUNNING');
+});
+
+test('no advice leads to the old copy on the target of a move that never arrived', async () => {
+  await using swarm = await Swarm.with();
+  await swarm.move('n2');
+  await swarm.scale(0n);
+  const identity = swarm.nodes.get('n2').volumes.get('data')?.identity ?? assert.fail();
+  const successor = { how: 'moved', nodeId: 'n1', node: 'host-n1', generation: identity.generation + 1 };
+  Object.assign(identity, { successor });
+  await swarm.scale(1n);
+  assert.match(swarm.ps(), /^PENDING .*: host-n1 has only an older one: compare them/);
+});
+
 test('a job waits for a copy whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with();
   swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });

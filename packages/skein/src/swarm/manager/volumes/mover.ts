@@ -22,7 +22,8 @@ import {
   Role,
   State,
 } from './claims.ts';
-import { groupOf, rehomeAll, replaceTasks, tasksUsing } from './groups.ts';
+import { groupOf, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
+import { nameOfSlot } from './move-plan.ts';
 import type { Survey } from './survey.ts';
 import { type Tidying, tidyUp } from './tidy-up.ts';
 
@@ -266,6 +267,15 @@ function requireValidSource(tx: ReadTransaction, { volumes, from, to }: VolumeMo
   const claims = claimsIn(tx);
   const left = volumes.find((volume) => isStale(claims, volume, from));
   if (left) throw new SkeinError('Conflict', `the tasks of volume ${left} have left ${nodeName(tx, from)} meanwhile`);
+  const writers = claims
+    .ofNode(from)
+    .filter((claim) => volumes.includes(claim.volume) && isCurrent(claim) && claim.role === Role.WRITER);
+  const leaving = tasksElsewhere(tx, writers).find((task) => isWanted(task) && !hasRun(task));
+  if (leaving)
+    throw new SkeinError(
+      'Conflict',
+      `${nameOfSlot(leaving).Name} is failing over to ${nodeName(tx, leaving.nodeId)}: to keep its old data instead, run "skein volume assign ${volumes[0]} ${nodeName(tx, from)}" first`,
+    );
   const [newer] = volumes.flatMap((volume) => newerThan(claims, expectedOfSource(tx, volume, from)) ?? []);
   if (newer) throw new SkeinError('Conflict', `${newer.hostname} has a newer copy of volume ${newer.volume}`);
   const added = volumes
