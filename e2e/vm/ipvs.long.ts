@@ -14,7 +14,7 @@ const patienceMs = 400_000;
 /** Between two attempts, so that dockerd gets the emulated processor. */
 const pauseMs = 1000;
 /** Each start of the docker command takes seconds under emulation. */
-const curl = 'curl --silent --show-error --fail-with-body --unix-socket /run/skein.sock';
+const curl = 'curl --silent --show-error --fail-with-body --unix-socket /run/docker.sock';
 /** A server that answers with its hostname and its client's address. */
 const server = `mkdir /cgi-bin; echo '#!/bin/sh
 echo; echo $HOSTNAME $REMOTE_ADDR' >/cgi-bin/who; chmod +x /cgi-bin/who; exec httpd -f -p 0.0.0.0:80`;
