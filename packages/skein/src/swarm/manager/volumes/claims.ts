@@ -102,16 +102,23 @@ export function newClaim(
   return create(VolumeClaimSchema, { ...fields, hostname: nodeName(tx, fields.nodeId) });
 }
 
-/** Once a slot has no other copy, there is nothing to choose. The claim would only hide the newer copy from its tasks. */
-function withoutUnopposed(claims: readonly VolumeClaim[]): VolumeClaim[] {
-  const isOpposed = ({ volume, service, slot }: VolumeClaim): boolean =>
-    claims.some((each) => isCurrent(each) && each.volume === volume && each.service === service && each.slot === slot);
-  return claims.filter((claim) => claim.state !== State.NEWER || isOpposed(claim));
+/** Once a slot's older copy is gone, there is nothing to choose. Its claim passes to the newest copy, whose node may be down. */
+function withNewerInherited(before: Claims, claims: readonly VolumeClaim[]): VolumeClaim[] {
+  return claims.flatMap((claim) => {
+    if (claim.state !== State.NEWER) return claim;
+    const isOlder = (each: VolumeClaim): boolean =>
+      isCurrent(each) && each.volume === claim.volume && slotName(each) === slotName(claim);
+    if (claims.some(isOlder)) return claim;
+    const older = before.ofVolume(claim.volume).find(isOlder);
+    if (!older || newerThan(before, older)?.nodeId !== claim.nodeId) return [];
+    const { nodeId, hostname, data, generation } = claim;
+    return { ...older, nodeId, hostname, data, generation, need: Need.EXISTING, beside: [] };
+  });
 }
 
 /** Stores the claims, unless they are the stored ones. Beyond the limit, the oldest ones of removed services go first. */
 export function writeClaims(tx: WriteTransaction, wanted: readonly VolumeClaim[]): void {
-  const claims = withoutUnopposed(wanted);
+  const claims = withNewerInherited(claimsIn(tx), wanted);
   const [cluster] = tx.list('cluster');
   const stored = cluster?.volumeClaims ?? [];
   if (!cluster || (claims.length === stored.length && claims.every((claim, index) => claim === stored[index]))) return;

@@ -215,8 +215,12 @@ test('after a restore, removing the older copy leads the task to the newer one',
   await restore();
   await swarm.pass(restartTicks);
   const removal = swarm.volumes.remove('data', 'n1', signal, true);
-  // A task may be placed before n2 has answered again, and a claim would keep it from that copy.
-  assert.deepEqual(await swarm.finish(removal.then(() => swarm.store.view(claimsIn).all)), []);
+  // A task may be placed before n2 has answered again.
+  const claims = await swarm.finish(removal.then(() => swarm.store.view(claimsIn).all));
+  assert.deepEqual(
+    claims.map(({ nodeId, state }) => [nodeId, state]),
+    [['n2', State.CURRENT]],
+  );
   await swarm.pass(restartTicks);
   assert.deepEqual([swarm.ps(), await swarm.ls()], ['n2 RUNNING', ['data n2 current']]);
 });
@@ -245,6 +249,22 @@ test('no advice leads to the old copy on the target of a move that never arrived
   Object.assign(identity, { successor });
   await swarm.scale(1n);
   assert.match(swarm.ps(), /^PENDING .*: host-n1 has only an older one: compare them/);
+});
+
+test('after a restore, the task waits for the newer copy also if the older one is removed while that is away', async () => {
+  await using swarm = await Swarm.with();
+  const restore = swarm.backUp();
+  await swarm.move('n2');
+  await restore();
+  await swarm.pass(restartTicks);
+  swarm.setHost('n2', 'off');
+  await swarm.pass(restartTicks);
+  await swarm.finish(swarm.volumes.remove('data', 'n1', signal, true));
+  await swarm.pass(restartTicks);
+  assert.match(swarm.ps(), /^PENDING volume data is on host-n2, which is down/);
+  swarm.setHost('n2', 'up');
+  await swarm.pass(restartTicks);
+  assert.deepEqual([swarm.ps(), await swarm.ls()], ['n2 RUNNING', ['data n2 current']]);
 });
 
 test('a job waits for a copy whose writer only the disk knows', async () => {
