@@ -12,6 +12,30 @@ function lastHost({ hosts }: World): Host {
   return host;
 }
 
+/** The disk fills once a network has both paths, and sends to `port`. So the host's next step fails at first. */
+const fullDiskWhileSendingTo = (port: number): Plan => ({
+  hosts: 3,
+  managers: 1,
+  async story(world, user) {
+    const [, other, host] = world.hosts as [Host, Host, Host];
+    const isDue = (): boolean =>
+      host.kernel.namespaces.values().some(({ ends }) => ends.length > 1 && ends[0]?.dataPathPort === port);
+    await user.ask('swarm update --data-path wireguard', (control) =>
+      control.changeNetwork({ wireguard: true, port: 4790, addressPools: [] }),
+    );
+    for (const end = world.now + 60_000; !isDue() && world.now < end; ) await sleep(5);
+    world.check('the story goes as planned', !isDue() && 'node3 does not have both paths');
+    host.disk.isFull = true;
+    await sleep(3_000);
+    host.disk.isFull = false;
+    await sleep(20_000);
+    // Its rows on the other hosts have to expire.
+    using _off = other.trouble('host');
+    other.cutPower(20_000);
+    await sleep(25_000);
+  },
+});
+
 export const stories: Record<string, Plan> = {
   'promotion-and-new-address': {
     hosts: 3,
@@ -95,4 +119,7 @@ export const stories: Record<string, Plan> = {
       await user.updateNode('activate', host, { availability: NodeSpec_Availability.ACTIVE });
     },
   },
+
+  'full-disk-before-a-new-data-path-sends': fullDiskWhileSendingTo(4789),
+  'full-disk-before-an-old-data-path-closes': fullDiskWhileSendingTo(4790),
 };

@@ -129,8 +129,8 @@ export class LocalOverlay {
     if (!hasGrown(this.#network, grown)) return;
     const network = { ...grown, mtu: this.#network.mtu };
     await this.#make(network);
+    this.#store(network);
     this.#network = network;
-    this.#store();
     this.tables.rebuild();
     for (const [id, local] of this.endpoints)
       this.endpoints.set(id, { ...local, endpoint: { ...local.endpoint, network } });
@@ -163,10 +163,11 @@ export class LocalOverlay {
     const [mtuBefore, isMoving] = [this.#mtu, !this.hasEnds(ends)];
     const mtuAt = (end: TunnelEnd) => overlayMtu(this.#host.underlay.namespaceOf(end), this.network, end);
     const mtu = ends.spare ? withSpareMtu(mtuAt(ends), mtuAt(ends.spare)) : mtuAt(ends);
-    this.#tunnel = endsOf(ends);
     ({ link: this.#mtu, route: this.#routeMtu } = mtu);
     if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(ends.vtep);
-    this.#store();
+    // In this order: if the disk is full, the next call has to see that the tables have yet to move.
+    this.#store(this.network, ends);
+    this.#tunnel = endsOf(ends);
     const hasNewTunnel = await this.#make(this.network).finally(() => isMoving && this.tables.moveTo(this.#tunnel));
     if (isMoving) this.tables.flush();
     else if (hasNewTunnel || mtuBefore !== this.#mtu) this.tables.rebuild();
@@ -289,11 +290,11 @@ export class LocalOverlay {
     if (!this.#isClosed) this.#store();
   }
 
-  #store(): void {
-    this.#host.state.networks.put(this.network.id, {
-      network: this.network,
+  #store(network = this.network, ends = this.#tunnel): void {
+    this.#host.state.networks.put(network.id, {
+      network,
       created: this.created.toISOString(),
-      ...this.#tunnel,
+      ...endsOf(ends),
       loadBalancer: this.#loadBalancer,
     });
   }
