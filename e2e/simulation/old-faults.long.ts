@@ -6,9 +6,10 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { oldFaults } from './old-faults.ts';
 
-const [wanted, minutes] = [8, 10];
+/** That many runs take about ten minutes. A limit in minutes would depend on the machine's speed. */
+const [wanted, runs] = [8, 70];
 
-test(`the search finds ${wanted} of the old faults again, each within ${minutes} minutes`, async (t) => {
+test(`the search finds ${wanted} of the old faults again, each within ${runs} runs`, async (t) => {
   using children = new DisposableStack();
   const simulate = (...words: string[]): Promise<string> => {
     const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), ...words];
@@ -19,7 +20,8 @@ test(`the search finds ${wanted} of the old faults again, each within ${minutes}
   const search = async (): Promise<void> => {
     for (const [index, commit] of waiting) {
       const begin = performance.now();
-      const printed = await simulate('--revert', commit, '--seed', `${index + 1}000`, '--minutes', String(minutes));
+      const seeds = Array.from({ length: runs }, (_, run) => `--seed=${(index + 1) * 1000 + run}`);
+      const printed = await simulate('--revert', commit, ...seeds);
       if (children.disposed) return;
       const [line = 'not found', seed] = /^seed (\d+) breaks .*/m.exec(printed) ?? [];
       t.diagnostic(`${commit}, after ${Math.round((performance.now() - begin) / 1000)} s: ${line}`);
