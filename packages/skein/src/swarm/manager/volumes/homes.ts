@@ -1,9 +1,10 @@
 /** Finds the nodes that have a slot's data. */
+import { lastGeneration } from '../../../base/containers/volume-identity.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { satisfiesPlacement } from '../tasks.ts';
-import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
+import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role, slotName } from './claims.ts';
 import { copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
 import { createdPaths, dataOf, policyOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
 import { isSlot, ownersOf, type PlacedWith, type User, usersOf } from './users.ts';
@@ -115,14 +116,13 @@ function inherited(
   const isEmpty = (nodeId: string): boolean => copies.some((copy) => copy.nodeId === nodeId && copy.isEmpty);
   const isShared = copies.some(({ kind }) => kind === 'free');
   const unseen = unseenSuccessor(claims, inventories, volume);
+  // A slot that the store has forgotten may have left that copy for another, even one that a second slot claims.
+  const owner = writers.find((user) => user.isOwner && isSlot(user, slot) && filled.includes(user.nodeId));
+  const owned = valid
+    .filter(({ identity, nodeId }) => owner && identity?.owner === slotName(owner) && filled.includes(nodeId))
+    .sort((a, b) => lastGeneration(b.identity) - lastGeneration(a.identity));
   const choices: Omit<Home, 'volume'>[] = [
-    {
-      origin: 'own',
-      nodeIds: writers
-        .filter((user) => user.isOwner && isSlot(user, slot) && filled.includes(user.nodeId))
-        .map(idOf)
-        .slice(0, 1),
-    },
+    { origin: 'own', nodeIds: owned.map(idOf).slice(0, 1) },
     { origin: 'known', nodeIds: unseen ? [unseen.nodeId] : [] },
     { origin: 'known', nodeIds: known.filter((nodeId) => fits(nodeId) && !isEmpty(nodeId)) },
     { origin: 'found', nodeIds: filled.filter(fits) },

@@ -267,6 +267,18 @@ test('after a restore, the task waits for the newer copy also if the older one i
   assert.deepEqual([swarm.ps(), await swarm.ls()], ['n2 RUNNING', ['data n2 current']]);
 });
 
+for (const latest of ['n1', 'n2', 'n3'])
+  test(`of the copies that name a forgotten slot, it returns to the latest one on ${latest}`, async () => {
+    await using swarm = await Swarm.with({ policy: 'follow' });
+    for (const [id, { volumes }] of swarm.nodes.all) {
+      const copy = volumes.get('data') ?? { writes: [0] };
+      const generation = (swarm.store.view(claimsIn).all[0]?.generation ?? 0) + (id === latest ? 2 : 1);
+      volumes.set('data', { ...copy, identity: { data: id, ...copy.identity, generation, owner: 'other.1' } });
+    }
+    await swarm.deploy(withVolumes('other', ['data'], { policy: 'follow' }));
+    assert.equal(swarm.ps('other'), `${latest} RUNNING`);
+  });
+
 test('a job waits for a copy whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with();
   swarm.nodes.get('n2').volumes.set('files', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
