@@ -31,6 +31,8 @@ export class History {
   readonly #policy: string;
   readonly #volumes: string[];
   readonly #backups: (() => Promise<void>)[] = [];
+  /** The user's choices of copies that the store holds. Each tells the ledger of itself. */
+  #decisions: readonly (() => void)[] = [];
   /** By node: the disk that it has booted without. */
   readonly #unmounted = new Map<string, FakeDisk>();
 
@@ -79,10 +81,10 @@ export class History {
     const world = this.#world;
     await world.restartLoops();
     world.note(`${this.#policy}, ${this.#volumes}`);
-    if (world.draw(4) === 0) this.#backups.push(world.backUp());
+    if (world.draw(4) === 0) this.#backUp();
     this.#deploy('db');
     await world.pass(5);
-    this.#backups.push(world.backUp());
+    this.#backUp();
     const actions = Object.entries(this.#actions()).flatMap(([name, [weight, act]]) =>
       Array.from({ length: weight }, () => ({ name, act })),
     );
@@ -108,7 +110,7 @@ export class History {
       'swap the disk': [2, (node) => this.#swapDisk(node)],
       'new leader': [1, () => world.endCommands().then(() => world.restartLoops())],
       'lose answers': [1, () => world.nodes.loseAnswers()],
-      'back up': [2, () => this.#backups.push(world.backUp())],
+      'back up': [2, () => this.#backUp()],
       restore: [3, () => this.#restore()],
       drain: [2, (node) => this.#setAvailability(node, NodeSpec_Availability.DRAIN)],
       activate: [2, () => nodeIds.map((node) => this.#setAvailability(node, NodeSpec_Availability.ACTIVE))],
@@ -214,6 +216,16 @@ export class History {
     this.#world.setHost(id, 'up');
   }
 
+  /** A backup also brings back the decisions that the restore of an older one had undone. */
+  #backUp(): void {
+    const [restore, decisions] = [this.#world.backUp(), this.#decisions];
+    this.#backups.push(() => {
+      for (const decide of decisions) if (!this.#decisions.includes(decide)) decide();
+      this.#decisions = decisions;
+      return restore();
+    });
+  }
+
   async #restore(): Promise<void> {
     const world = this.#world;
     const index = world.draw(this.#backups.length);
@@ -234,7 +246,12 @@ export class History {
       const { Volumes, NodeID } = await this.#world.volumes.assign(request, signal);
       for (const disk of request.Empty ? [] : [disks.get(NodeID), this.#world.nodes.get(NodeID).disk])
         for (const volume of Volumes) this.#world.ledger.revive(disk?.volumes.get(volume));
-      if (isDecision) for (const volume of Volumes) this.#world.ledger.choose(volume, request.Empty ? '' : NodeID);
+      if (!isDecision) return;
+      const decide = (): void => {
+        for (const volume of Volumes) this.#world.ledger.choose(volume, request.Empty ? '' : NodeID);
+      };
+      decide();
+      this.#decisions = [...this.#decisions, decide];
     });
   }
 
