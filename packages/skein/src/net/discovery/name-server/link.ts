@@ -18,7 +18,8 @@ const pings = { periodMs: 5_000, missed: 3, missedAtStart: 36 };
 /** Long enough for a name server that hangs to be replaced. In milliseconds, like the following. */
 const requestTimeoutMs = 60_000;
 const reportTimeoutMs = 3_000;
-const connectPauseMs = 10;
+/** It grows with each failed attempt, because the daemon has a higher priority than the process that it waits for. */
+const connectPauseMs = (failures: number): number => Math.min(10 * 1.05 ** failures, 500);
 /** After a start that has led to no connection. */
 const startPauseMs = 5_000;
 
@@ -153,7 +154,8 @@ export class NameServerLink implements NameServer, Disposable {
   async #keepConnected(): Promise<void> {
     this.#isActive = true;
     this.#missedPings = 0;
-    for (let isFirst = true; !this.#isDisposed; await sleep(connectPauseMs)) {
+    let failures = 0;
+    for (let isFirst = true; !this.#isDisposed; await sleep(connectPauseMs(failures++))) {
       try {
         if (!this.#supervisor.isRunning() && !this.#startIfNeeded()) break;
       } catch (error) {
@@ -171,6 +173,7 @@ export class NameServerLink implements NameServer, Disposable {
       this.#begin(socket);
       if (!isFirst) this.#onRestart?.();
       isFirst = false;
+      failures = 0;
       await closed;
       this.#socket = undefined;
       this.#isStarting = true;

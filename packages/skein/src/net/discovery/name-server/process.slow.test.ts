@@ -11,6 +11,7 @@ import { eventually } from '../../../base/testing.ts';
 import { createDiscovery } from '../discovery.ts';
 import { data, endpoint, folder, Names, question } from '../testing.ts';
 import { NameServerLink } from './link.ts';
+import { Supervisor } from './supervisor.ts';
 
 function scene(name: string) {
   const parts = new AsyncDisposableStack();
@@ -99,18 +100,26 @@ test('the daemon replaces one that hangs, and one that was killed with its shell
 
 test('one that starts slowly is not replaced, because the next would be as slow', async (context) => {
   await using host = scene('slow');
-  const preload = `${folder}/slow-start.cjs`;
+  const preload = `${folder}/slow/start.cjs`;
   writeFileSync(
     preload,
     `const { prototype } = require('node:net').Server, { listen } = prototype;
-    prototype.listen = function (...words) { setTimeout(() => listen.apply(this, words), 4000); };`,
+    prototype.listen = function (...words) {
+      if (typeof words[0] === 'string') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000);
+      return listen.apply(this, words);
+    };
+    require('node:fs').appendFileSync('${folder}/slow/starts', 'started');`,
   );
-  const before = process.env;
-  process.env = { ...before, NODE_OPTIONS: `--require ${preload}` };
-  context.after(() => Object.assign(process, { env: before }));
+  const { NODE_OPTIONS = '' } = process.env;
+  process.env.NODE_OPTIONS = `--require ${preload}`;
+  context.after(() => Object.assign(process.env, { NODE_OPTIONS }));
+  const attempts = context.mock.method(Supervisor.prototype, 'isRunning').mock;
   const { discovery } = host.daemon({ pingPeriodMs: 800 });
   discovery.publish(endpoint(3));
   await discovery.attach(host.names.resolver());
+  assert.equal(readFileSync(`${folder}/slow/starts`, 'utf8'), 'started');
+  // Fewer than 200 fit into the request's timeout, so the machine's speed does not matter.
+  assert.ok(attempts.callCount() < 200, `the daemon tried to connect ${attempts.callCount()} times`);
   assert.equal(await host.found(), '10.0.1.3');
 });
 
