@@ -1,0 +1,78 @@
+/** The volume model's swarm with one database, and the commands that its user would run. */
+import assert from 'node:assert/strict';
+import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { isAlive, isWanted } from '../tasks.ts';
+import { isUnderWay, movesIn } from '../volumes/claims.ts';
+import { World } from './volume-model/world.ts';
+import { type Options, withVolumes } from './volume-specs.ts';
+
+export const { signal } = new AbortController();
+export const restartTicks = 20;
+
+/** A new swarm whose service `db` has written to `data` on n1. */
+export class Swarm extends World {
+  static async with(options: Options = {}): Promise<Swarm> {
+    const swarm = new Swarm((count) => count - 1);
+    swarm.volumes.setDefault('wait');
+    await swarm.restartLoops();
+    await swarm.deploy(withVolumes('db', ['data'], options));
+    return swarm;
+  }
+
+  async finish<T>(command: Promise<T>): Promise<T> {
+    const [result] = await Promise.all([command, this.pass(1)]);
+    return result;
+  }
+
+  /** @returns the command's warnings. */
+  async deploy(spec: ServiceSpec): Promise<string> {
+    const warnings = await this.finish(this.volumes.warnings(spec, undefined, signal));
+    this.control.createService(spec);
+    await this.pass(5);
+    return warnings.join('\n');
+  }
+
+  id(name = 'db'): string {
+    return this.store.view((tx) => tx.findByName('service', name)?.id) ?? assert.fail(name);
+  }
+
+  async scale(replicas: bigint): Promise<void> {
+    this.update(this.id(), (spec) => Object.assign(spec.mode.value ?? {}, { replicas }));
+    await this.pass(6);
+  }
+
+  async move(Node: string): Promise<void> {
+    await this.finish(this.volumes.startMove({ Volume: 'data', Node, From: '' }, signal));
+    while (this.store.view(movesIn).some(isUnderWay)) await this.pass(1);
+    await this.pass(5);
+  }
+
+  async assign(Node: string, Empty = false): Promise<void> {
+    await this.finish(this.volumes.assign({ Volume: 'data', Node, From: '', Empty }, signal));
+    this.ledger.giveUp('data');
+    await this.pass(restartTicks);
+  }
+
+  /** @returns the node, the state and the error of each task that should run. */
+  ps(name = 'db'): string {
+    const tasks = this.tasks(this.id(name)).filter((task) => isWanted(task) && isAlive(task));
+    return tasks
+      .map(({ nodeId, status }) => `${nodeId} ${TaskState[status?.state ?? 0]} ${status?.err}`.trim())
+      .join('\n');
+  }
+
+  async ls(): Promise<string[]> {
+    const { Volumes } = await this.finish(this.volumes.list(signal));
+    return Volumes.map(({ Name, NodeID, State }) => `${Name.replace(/-.*/, '')} ${NodeID} ${State}`).sort();
+  }
+
+  setActive(...active: string[]): void {
+    for (const [id] of this.nodes.all)
+      this.changeNode(id, ({ spec }) =>
+        Object.assign(spec ?? {}, {
+          availability: active.includes(id) ? NodeSpec_Availability.ACTIVE : NodeSpec_Availability.DRAIN,
+        }),
+      );
+  }
+}
