@@ -37,9 +37,10 @@ test('nodes answer each other, and know from the certificate who asks', async (t
   const now = performance.now() + 1_000;
   // The same second, however long it takes.
   t.mock.method(performance, 'now', () => now);
-  const asked = await Promise.allSettled(Array.from({ length: 60 }, () => ask(two, manager)));
-  const answered = asked.filter(({ status }) => status === 'fulfilled').length;
-  assert.ok(answered > 0 && answered <= 20, `${answered} of 60 questions were answered`);
+  // One at a time: on a busy machine, handshakes that share this process would all time out.
+  for (let count = 0; count < 20; count++) await ask(two, manager);
+  // The limit applies to handshakes, too.
+  await assert.rejects(ask(two, manager), { code: 'Unavailable' });
 });
 
 test('a node that cannot be reached is asked through another one, with the rights of the node that asks', async (t) => {
