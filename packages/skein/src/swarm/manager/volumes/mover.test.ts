@@ -79,9 +79,13 @@ const survivable = {
   },
   'the user removes the source': async (cluster) => {
     const { move, volumes, signal } = cluster;
-    // The move may be cancelled while the source is asked.
+    if (!isUnderWay(move)) return;
+    // While the source is asked, the move may be cancelled. It may also finish, and leave a stale copy.
     const refusal = /is being moved|db\.1 uses volume data|service db may need its data/;
-    if (isUnderWay(move)) await assert.rejects(volumes.remove('data', move.from, signal), refusal);
+    await volumes.remove('data', move.from, signal).then(
+      () => assert.deepEqual([Phase[cluster.move.phase], cluster.validOn('data')], ['DONE', [move.to]]),
+      (error) => assert.match(error.message, refusal),
+    );
   },
 } satisfies Record<string, Fault>;
 
