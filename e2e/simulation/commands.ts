@@ -149,8 +149,9 @@ export class Commands extends User {
     if (isKept || isTarget || host.manager || host.kernel.volumes.volumes.has(volume)) return;
     using _left = host.trouble('user');
     const role = world.dice.chance(0.3) ? 'manager' : 'worker';
-    for (let hasJoined = false; !hasJoined; ) {
-      if (world.dice.chance(0.5)) await this.#removeNodes(host);
+    // A join that has failed may still have made a manager. Its forced leave can cost the quorum, as in Docker.
+    for (let hasJoined = false, mayVote = false; !hasJoined; mayVote = role === 'manager') {
+      if (world.dice.chance(0.5) || mayVote) await this.#removeNodes(host);
       await this.#wait();
       await this.insist(() =>
         this.attempt(`${host.name} leaves`, () =>
