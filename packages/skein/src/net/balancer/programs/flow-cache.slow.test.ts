@@ -217,6 +217,8 @@ for (const cachesFlows of [true, false])
     const orStaysOff = `|| echo "$said" | grep 'segmentation: off .requested on'`;
     const offload = ([name = '', link]: string[], feature: string) =>
       run(segment.get(name), `said=$(ethtool -K ${link} ${feature} ${pick(['on', 'off'])} 2>&1) ${orStaysOff}`);
+    const exchangesByTalker = [1, 40, Infinity, Infinity, Infinity];
+    let recovering = new Set<number>();
     const actions = [
       () => offload(pick(links).split(' '), pick(['tx', 'tso', 'gso', 'gro'])),
       () => offload(pick(['outside eth0', 'task eth0']).split(' '), 'rx'),
@@ -224,17 +226,22 @@ for (const cachesFlows of [true, false])
       () => gossip.tell(taskAddress, { ...record, returnsToEntrance: pick([true, true, false]) }),
       () => run(host, `nft add rule ip user more meta mark set ${pick([1, 2, 3])}`),
       async () => {
+        // TCP doubles its pause with each loss, so five in a row would look like a dead connection.
+        if (recovering.size > 0) return;
         run(host, `nft add rule ip user more ct direction ${pick(['original', 'reply'])} drop`);
         await sleep(pick([20, 150]));
         run(host, 'nft flush chain ip user more');
+        recovering = new Set(exchangesByTalker.keys());
       },
     ];
     let isChanging = true;
-    const talk = async (exchanges: number) => {
+    const talk = async (exchanges: number, talker: number) => {
       while (isChanging) {
         using conversation = await Conversation.open(outside);
-        for (let left = exchanges; left > 0 && isChanging; left--)
+        for (let left = exchanges; left > 0 && isChanging; left--) {
           await conversation.echo(pick([1, 100, 1448, 1449, 20_000, 300_000], traffic));
+          recovering.delete(talker);
+        }
       }
     };
     const change = async () => {
@@ -243,7 +250,7 @@ for (const cachesFlows of [true, false])
         await sleep(20);
       }
     };
-    const ends = [change(), ...[1, 40, Infinity, Infinity, Infinity].map(talk)];
+    const ends = [change(), ...exchangesByTalker.map(talk)];
     await Promise.race(ends).finally(() => {
       isChanging = false;
     });

@@ -107,7 +107,10 @@ export class Conversation implements Disposable {
     const socket = await connectTcpIn(from, { address, port, timeoutMs: answerMs });
     // `echo` reports it.
     socket.on('error', () => undefined);
-    const [first] = await once(socket, 'data', { signal: AbortSignal.timeout(answerMs) });
+    const [first] = await once(socket, 'data', { signal: AbortSignal.timeout(answerMs) }).catch((error: unknown) => {
+      socket.destroy();
+      throw error;
+    });
     return new Conversation(socket, String(first));
   }
 
