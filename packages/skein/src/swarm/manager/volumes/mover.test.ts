@@ -194,8 +194,13 @@ for (const name of Object.keys(faults) as FaultName[])
 async function removeGivenUp(cluster: MovingCluster, nodeId: string): Promise<void> {
   await cluster.pass(500);
   const claims = cluster.store.view(claimsIn).all;
-  for (const { volume } of claims.filter((claim) => claim.nodeId === nodeId && claim.state === State.GIVEN_UP))
-    await cluster.finish(cluster.volumes.remove(volume, nodeId, cluster.signal));
+  for (const { volume } of claims.filter((claim) => claim.nodeId === nodeId && claim.state === State.GIVEN_UP)) {
+    const hasArrived = cluster.nodes.get(nodeId).volumes.has(volume);
+    await cluster.finish(cluster.volumes.remove(volume, nodeId, cluster.signal)).catch((error) => {
+      // The survey may be the first to drop the claim of a copy that never arrived.
+      if (hasArrived || !hasCode(error, 'NotFound')) throw error;
+    });
+  }
 }
 
 test('no write is lost in a seeded series of moves with several faults each', async () => {
