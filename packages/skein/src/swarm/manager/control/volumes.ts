@@ -29,7 +29,7 @@ import {
   Phase,
   Role,
 } from '../volumes/claims.ts';
-import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
+import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor } from '../volumes/copies.ts';
 import { mountsOf, userOf } from '../volumes/data.ts';
 import { openSlots, orderWarning, placementWarnings } from '../volumes/forecast.ts';
 import { type Group, groupOf, tasksUsing } from '../volumes/groups.ts';
@@ -96,6 +96,8 @@ export class VolumeControl implements VolumeRequests {
       nodeIds = copiesOf(inventories, volume).flatMap(({ nodeId, identity }) =>
         identity?.successor || isStale(claims, volume, nodeId) ? [] : nodeId,
       );
+      const unseen = unseenSuccessor(claims, inventories, volume);
+      if (unseen && nodeIds.length > 0 && !nodeIds.includes(unseen.nodeId)) nodeIds.push(unseen.nodeId);
     }
     const [only] = nodeIds;
     if (only === undefined)
@@ -121,7 +123,8 @@ export class VolumeControl implements VolumeRequests {
     if (from === to && !moving) return '';
     const { volumes, claims } = this.#store.view((tx) => groupOf(tx, volume, from));
     const measure = (id: string) => (id === from ? volumes.filter((each) => !isPath(each)) : []);
-    const on = ({ id }: Node): boolean => id === from || id === to;
+    // Only the other disks can tell whether a copy without a claim is the right one.
+    const on = ({ id }: Node): boolean => id === from || id === to || claims.length === 0;
     const { inventories } = await this.#ask(signal, { measure, on, paths: this.#pathsOf(claims) });
     return this.#store.update((tx) => {
       const group = groupOf(tx, volume, from);

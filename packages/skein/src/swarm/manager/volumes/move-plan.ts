@@ -21,7 +21,7 @@ import {
   State,
   slotName,
 } from './claims.ts';
-import { copyIn, type Inventories } from './copies.ts';
+import { copyIn, type Inventories, unseenSuccessor } from './copies.ts';
 import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from './data.ts';
 import { disagreementOf } from './expected.ts';
 import { type Group, groupOf } from './groups.ts';
@@ -77,6 +77,10 @@ export class MovePlanner {
       if (doubt) return doubt.text;
       if (copy.identity?.successor && own.length === 0)
         return `the copy of ${volume} on ${name} is stale: see "skein volume ls --cluster" for the valid one`;
+      // A move would make this copy the newest one, and end the wait for the real data.
+      const unseen = own.length === 0 && unseenSuccessor(claimsIn(tx), this.#inventories, volume);
+      if (unseen)
+        return `the newest known copy of ${volume} went to ${unseen.node}, and the one on ${name} is not that copy: compare them in "skein volume ls --cluster", and choose with "skein volume assign ${volume} NODE"`;
       const stranger = copy.users.find(({ task }) => {
         const service = tx.get('service', tx.get('task', task)?.serviceId ?? '');
         return task === '' || (service !== undefined && !isMovable(service));

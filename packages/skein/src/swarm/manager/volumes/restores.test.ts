@@ -160,6 +160,31 @@ test('the source of a move refuses its task while the target is down, and so doe
   assert.equal(swarm.ps(), 'n2 RUNNING');
 });
 
+for (const stray of [[], [0]])
+  test(`a stray volume with ${stray.length} files does not stand in for the target of a forgotten move`, async () => {
+    await using swarm = await Swarm.with();
+    await swarm.scale(0n);
+    const written = swarm.nodes.get('n1').read('data');
+    await swarm.move('n2');
+    swarm.store.update((tx) => changeClaims(tx, () => []));
+    swarm.setHost('n2', 'off');
+    swarm.nodes.get('n3').volumes.set('data', { writes: stray });
+    await assert.rejects(
+      swarm.finish(swarm.volumes.locate('data', '--node', signal)),
+      /volume data has separate copies on host-n2, host-n3: choose one with --node/,
+    );
+    // As if the move had ended after its seal.
+    swarm.nodes.get('n2').volumes.delete('data');
+    swarm.setHost('n2', 'up');
+    await swarm.scale(1n);
+    const move = (From: string) => swarm.finish(swarm.volumes.startMove({ Volume: 'data', Node: 'n2', From }, signal));
+    await assert.rejects(move(''), /separate copies/);
+    await assert.rejects(move('n3'), /the newest known copy of data went to host-n2.*"skein volume assign data NODE"/);
+    await swarm.assign('n1');
+    assert.equal(swarm.ps(), 'n1 RUNNING');
+    assert.deepEqual(swarm.nodes.get('n1').read('data').slice(0, written.length), written);
+  });
+
 test('a swarm that has lost its store gives each replica its own copy again', async () => {
   await using swarm = await Swarm.with({ replicas: 3 });
   const nodes = () =>
