@@ -1,5 +1,6 @@
 /** Finds the copies of a volume in the nodes' answers. */
 import { lastGeneration, type Successor, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
+import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import { type Claims, isCurrent, isSettled, Role } from './claims.ts';
 
@@ -18,6 +19,13 @@ export const copiesOf = (inventories: Inventories, volume: string): Copy[] =>
 
 const removalsOf = (inventories: Inventories, volume: string): VolumeIdentity[] =>
   [...inventories.values()].flatMap(({ removals = [] }) => removals.filter(({ name }) => name === volume));
+
+/** A copy without an identity leaves no trace, so its removal cannot be told from a loss. */
+export function wasRemoved(claim: VolumeClaim, inventory: Inventory | undefined): boolean {
+  const isIt = ({ data, generation, successor }: VolumeIdentity): boolean =>
+    data === claim.data && generation >= claim.generation && !(successor && isCurrent(claim));
+  return claim.data === '' || (inventory?.removals ?? []).some(isIt);
+}
 
 /** @returns every generation of a volume that the store or a node knows of. */
 export const generationsOf = (claims: Claims, inventories: Inventories, volume: string): number[] => [

@@ -29,6 +29,7 @@ import {
   slotName,
   writeClaims,
 } from './claims.ts';
+import { wasRemoved } from './copies.ts';
 import { policyOf, serviceName, shares } from './data.ts';
 
 export type Mark = Extract<VolumeOrder, { op: 'mark' }>;
@@ -165,7 +166,7 @@ class Correction {
     return claim;
   }
 
-  /** @returns a claim for a copy of a slot's data that the store does not know. */
+  /** @returns claims for a copy of a slot's data that the store does not know. */
   ofStray({ name: volume, identity }: NodeVolume): VolumeClaim[] {
     const tx = this.#tx;
     if (!identity || moveOf(tx, volume, this.#nodeId)) return [];
@@ -195,9 +196,11 @@ class Correction {
     );
     const related = isExplained ? ofOwner : [...current, ...ofOwner];
     const [first] = related;
-    const outdated = related.find((claim) => claim.generation < generation);
-    if (outdated)
-      return [newClaim(tx, { ...common, state: State.NEWER, service: outdated.service, slot: outdated.slot })];
+    // One claim stops all slots of the same data. The owner may have come from other data.
+    const older = related.filter((claim) => claim.generation < generation);
+    const outdated = older.filter((claim, index) => index === 0 || claim.data !== data);
+    if (outdated.length > 0)
+      return outdated.map(({ service, slot }) => newClaim(tx, { ...common, state: State.NEWER, service, slot }));
     if (isExplained || !first || identity.successor || lastGeneration(identity) === first.generation) return [];
     return [
       newClaim(tx, { ...common, state: State.LEFT, need: Need.CHOSEN, service: first.service, slot: first.slot }),
@@ -228,11 +231,8 @@ class Correction {
     this.marks.set(volume, { op: 'mark', volume, before, after });
   }
 
-  /** A copy without an identity leaves no trace, so its removal cannot be told from a loss. */
   #wasRemoved(claim: VolumeClaim): boolean {
-    const isIt = ({ data, generation, successor }: VolumeIdentity): boolean =>
-      data === claim.data && generation >= claim.generation && !(successor && isCurrent(claim));
-    return claim.data === '' || !this.#hasIdentities || (this.#inventory.removals ?? []).some(isIt);
+    return !this.#hasIdentities || wasRemoved(claim, this.#inventory);
   }
 
   #isInUse(claim: VolumeClaim): boolean {

@@ -2,7 +2,12 @@
 import { create } from '@bufbuild/protobuf';
 import { isRetired, lastGeneration } from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
-import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  type ExpectedVolume,
+  ExpectedVolumeSchema,
+  type Task,
+  type VolumeClaim,
+} from '../../../base/swarmkit/gen/objects_pb.js';
 import { checkCopy, type Expected, type Refusal } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { newVolume } from '../tasks.ts';
@@ -10,6 +15,7 @@ import {
   claimsIn,
   isCurrent,
   isPath,
+  isSettled,
   isStale,
   Kind,
   Need,
@@ -19,7 +25,7 @@ import {
   Role,
   State,
 } from './claims.ts';
-import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor } from './copies.ts';
+import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor, wasRemoved } from './copies.ts';
 import { type Datum, dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
 import { isSlot, ownersOf, type PlacedWith } from './users.ts';
 
@@ -96,15 +102,25 @@ function copyFor(situation: Situation, slot: SlotSpec, { volume, role }: Datum, 
   if (former && hasLeft && copy && !isRetired(identity)) return { data, generation, need: Need.CHOSEN };
   const beside = former && role === Role.WRITER ? [] : besideOf(situation, volume, nodeId);
   if (isOld || identity?.successor) return { data, generation, need: Need.EMPTY, beside };
-  if (identity) return { data: identity.data, generation: identity.generation, ...(copy.isEmpty && { beside }) };
+  const mayBeElsewhere = copy?.isEmpty !== false || unseen !== undefined;
+  if (identity) return { data: identity.data, generation: identity.generation, ...(mayBeElsewhere && { beside }) };
   if (former && inventories.has(nodeId)) return { data, generation, need: Need.EMPTY, beside };
-  return { generation, need: Need.ANY, ...(copy?.isEmpty !== false && { beside }) };
+  return { generation, need: Need.ANY, ...(mayBeElsewhere && { beside }) };
 }
 
 /** @returns the other nodes that have a volume of this name, and then those that could not be asked. */
 function besideOf({ tx, inventories }: Situation, volume: string, nodeId: string): string[] {
   const claims = claimsIn(tx);
-  const isEmpty = (id: string): boolean => copyIn(inventories.get(id), volume)?.isEmpty === true;
+  const isEmpty = (id: string): boolean => {
+    const copy = copyIn(inventories.get(id), volume);
+    // An empty volume may stand in for one whose disk is missing.
+    const isLost = (claim: VolumeClaim): boolean =>
+      claim.nodeId === id &&
+      isSettled(claim) &&
+      claim.data !== copy?.identity?.data &&
+      !wasRemoved(claim, inventories.get(id));
+    return copy?.isEmpty === true && !claims.ofVolume(volume).some(isLost);
+  };
   const unseen = unseenSuccessor(claims, inventories, volume);
   const nodeIds = new Set([
     ...claims.ofVolume(volume).flatMap((claim) => (isCurrent(claim) && claim.role !== Role.READER ? claim.nodeId : [])),

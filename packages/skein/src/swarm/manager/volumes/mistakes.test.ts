@@ -123,6 +123,34 @@ test('a task waits for a missing disk, also after its service was created again,
   assert.equal(swarm.ps(), 'n1 RUNNING');
 });
 
+for (const isRemoved of [false, true])
+  test(`a move ${isRemoved ? 'replaces a removed copy' : 'does not take the place of a missing copy'} of a removed service`, async () => {
+    await using swarm = await Swarm.with({ replicas: 2 });
+    swarm.control.removeService(swarm.id());
+    await swarm.pass(6);
+    const node = swarm.nodes.get('n1');
+    if (isRemoved) node.remove('data');
+    else node.disk = emptyDisk();
+    const move = () => swarm.finish(swarm.volumes.startMove({ Volume: 'data', Node: 'n1', From: 'n2' }, signal));
+    if (!isRemoved) {
+      await assert.rejects(move(), /data of db.1 is missing on host-n1: mount .*"skein volume rm --node host-n1 data"/);
+      await swarm.finish(swarm.volumes.remove('data', 'n1', signal));
+    }
+    await move();
+    await swarm.pass(restartTicks);
+    assert.deepEqual(await swarm.ls(), ['data n1 current', 'data n2 stale']);
+  });
+
+test('a reader hears of a copy whose disk is missing, also if an empty volume has taken its name', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  await swarm.scale(0n);
+  swarm.nodes.get('n1').volumes.set('data', { writes: [] });
+  assert.match(
+    await swarm.deploy(withVolumes('reader', ['data'], { policy: 'follow', mount: { readOnly: true } })),
+    /runs on a new volume: host-n1 has another volume data/,
+  );
+});
+
 test('removing the service and its volume resets a database, and removing only the volume makes it wait', async () => {
   await using swarm = await Swarm.with();
   const removeVolume = () => {

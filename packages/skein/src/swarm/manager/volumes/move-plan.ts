@@ -11,6 +11,7 @@ import {
   claimsIn,
   isCurrent,
   isPath,
+  isSettled,
   isUnderWay,
   Kind,
   moveOf,
@@ -21,7 +22,7 @@ import {
   State,
   slotName,
 } from './claims.ts';
-import { copyIn, type Inventories, unseenSuccessor } from './copies.ts';
+import { copyIn, type Inventories, unseenSuccessor, wasRemoved } from './copies.ts';
 import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from './data.ts';
 import { disagreementOf } from './expected.ts';
 import { type Group, groupOf } from './groups.ts';
@@ -111,6 +112,11 @@ export class MovePlanner {
       const inUse = user ? slotName(user) : copy?.users[0]?.name;
       if (inUse || moveOf(tx, volume, to))
         return `${name} has a volume ${volume} of its own, for ${inUse ?? 'another move'}: choose another node`;
+      const missing = claims.find(
+        (claim) => !copy && isCurrent(claim) && isSettled(claim) && !wasRemoved(claim, this.#inventories.get(to)),
+      );
+      if (missing)
+        return `volume ${volume}${missing.service && ` of ${slotName(missing)}`} is missing on ${name}: mount its disk, or give it up with "skein volume rm --node ${name} ${volume}"`;
       const isStale = claims.length > 0 && claims.every(({ state }) => state === State.MOVED);
       if (claims.some(({ state }) => state === State.NEWER || (state === State.LEFT && !copy)))
         return `${name} has another volume ${volume} that nobody has decided about: see "skein volume ls --cluster"`;

@@ -74,6 +74,40 @@ for (const way of ['a failover', 'assign'])
       assert.deepEqual(await swarm.ls(), [`data n1 ${choice === 'n1' ? 'current' : 'stale'}`, 'data n2 current']);
     });
 
+test('a forgotten copy stops the slot that it names, and the one whose data it continues', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  await swarm.deploy(withVolumes('other', ['data'], { policy: 'follow' }));
+  await swarm.scale(0n);
+  const restore = swarm.backUp();
+  swarm.setActive('n3');
+  swarm.setHost('n1', 'off');
+  await swarm.pass(restartTicks);
+  await swarm.scale(1n);
+  assert.match(`${swarm.ps()}, ${swarm.ps('other')}`, /^n3 RUNNING.*, n3 RUNNING/);
+  await restore();
+  swarm.setHost('n1', 'up');
+  await swarm.scale(1n);
+  await swarm.pass(restartTicks);
+  for (const name of ['db', 'other']) assert.match(swarm.ps(name), /^PENDING .* host-n3 has a newer one/, name);
+  for (const From of ['n1', 'n2']) {
+    await swarm.finish(swarm.volumes.assign({ Volume: 'data', Node: 'n3', From, Empty: false }, signal));
+    await swarm.pass(restartTicks);
+  }
+  assert.deepEqual([swarm.ps(), swarm.ps('other')], ['n3 RUNNING', 'n3 RUNNING']);
+});
+
+test('a forgotten slot that takes the copy of another service hears where its own has gone', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  await swarm.move('n2');
+  swarm.control.removeService(swarm.id());
+  await swarm.pass(6);
+  swarm.store.update((tx) => changeClaims(tx, () => []));
+  swarm.setHost('n2', 'off');
+  swarm.nodes.get('n3').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'gone.1' } });
+  assert.match(await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' })), /host-n2 .* another volume data/);
+  assert.match(swarm.ps(), /^n3 RUNNING/);
+});
+
 test('after a restore, removing the older copy leads the task to the newer one', async () => {
   await using swarm = await Swarm.with();
   const restore = swarm.backUp();
