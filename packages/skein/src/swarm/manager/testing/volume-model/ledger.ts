@@ -1,4 +1,4 @@
-/** For tests: knows every write, and judges by the rules of docs/guides/volumes.md. It reads no claim and no identity. */
+/** For tests: knows every write, and judges by the rules of docs/guides/volumes.md. It reads no claim. */
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { newVolume } from '../../tasks.ts';
 import { policyOf, serviceName } from '../../volumes/data.ts';
@@ -45,6 +45,10 @@ export class Ledger {
   readonly #writers = new Set<string>();
   /** Copies whose data a finished move has taken to another node. */
   readonly #moved = new WeakSet<FakeVolume>();
+  /** Tasks that were the first of their slots. A backup from before their start cannot know of their data. */
+  readonly #founders = new Set<string>();
+  /** The slots that have started on a copy. */
+  readonly #users = new WeakMap<FakeVolume, string[]>();
   #writes = 0;
 
   constructor(world: World) {
@@ -63,13 +67,9 @@ export class Ledger {
   assigned(task: Task): void {
     if (writes(task)) this.#writers.add(slotOf(task));
     if (!this.#assignedAt.has(task.id)) this.#assignedAt.set(task.id, this.#writes);
-    const isHidden = ({ volume, write }: Last): boolean =>
-      !this.#world.nodes.all.some(
-        ([id, node]) => this.#world.isUp(id) && node.volumes.get(volume)?.writes.includes(write),
-      );
     // The writer of a guest's data may be deployed again before the guest starts.
     const owed = writes(task) ? this.#owed(task) : [...this.#last.values()];
-    if (this.isRestored && owed.some(isHidden)) this.#blind.add(task.id);
+    if (this.isRestored && owed.some((last) => this.#copiesWith(last).length === 0)) this.#blind.add(task.id);
   }
 
   write(task: Task): void {
@@ -96,7 +96,9 @@ export class Ledger {
     if (rival) this.#fail(`rule 2: ${slotOf(task)} and ${slotOf(rival)} write to one copy`);
     if (volumesOf(task).some((volume) => this.#moved.has(this.#copy(task.nodeId, volume) ?? { writes: [] })))
       this.#fail(`rule 1: ${slotOf(task)} starts on a copy that was moved away`);
-    for (const { volume, write } of this.#owed(task)) {
+    if (writes(task) && this.#owed(task).length === 0) this.#founders.add(task.id);
+    for (const last of this.#owed(task)) {
+      const { volume, write } = last;
       this.checks[writes(task) ? 'starts' : 'guests']++;
       const copy = this.#copy(task.nodeId, volume);
       if (copy?.writes.includes(write)) continue;
@@ -104,10 +106,12 @@ export class Ledger {
       const isSaid = this.#remarked.has(task.id) && (policy === 'follow' || this.#writers.size > 1);
       const isOvertaken =
         !writes(task) && (write > (this.#assignedAt.get(task.id) ?? 0) || this.#newHomes.has(task.nodeId));
-      if (isSaid || isOvertaken || this.#blind.has(task.id)) this.checks.excuses++;
+      if (isSaid || isOvertaken || this.#blind.has(task.id) || this.#isKnownLimit(task, last)) this.checks.excuses++;
       else this.#fail(`rules 1 and 3: ${slotOf(task)} starts without write ${write} of ${volume}`);
       this.#last.delete(`${slotOf(task)} ${volume}`);
     }
+    for (const copy of volumesOf(task).flatMap((volume) => this.#copy(task.nodeId, volume) ?? []))
+      this.#users.set(copy, [...(this.#users.get(copy) ?? []), slotOf(task)]);
     for (const other of running)
       if (slotOf(other) === slotOf(task) && other.nodeId !== task.nodeId) this.#disowned.add(other.id);
   }
@@ -162,6 +166,22 @@ export class Ledger {
       const only = all.find((last) => last.volume === volume);
       return only && this.#writers.size === 1 && this.#services().includes(only.slot.replace(/\.\d+$/, '')) ? only : [];
     });
+  }
+
+  /** Two limits of restores in ADR 0027: a first task whose disk is missing, and a shared copy that names another slot. */
+  #isKnownLimit(task: Task, last: Last): boolean {
+    if (!this.isRestored || !writes(task)) return false;
+    const copies = this.#copiesWith(last);
+    if (copies.length === 0) return this.#founders.has(task.id);
+    const own = this.#copy(task.nodeId, last.volume);
+    const isFormer = own !== undefined && (this.#users.get(own) ?? []).includes(last.slot);
+    return isFormer && copies.every(({ identity }) => (identity?.owner ?? last.slot) !== last.slot);
+  }
+
+  /** @returns the copies with that write on the nodes that are up. */
+  #copiesWith({ volume, write }: Last): FakeVolume[] {
+    const copies = this.#world.nodes.all.flatMap(([id]) => (this.#world.isUp(id) && this.#copy(id, volume)) || []);
+    return copies.filter((copy) => copy.writes.includes(write));
   }
 
   #services(): string[] {
