@@ -5,4 +5,4 @@
  * It owns the directory `buildkit` in the data root, which is the cache of its own BuildKit.
  */
 export { BuildKit } from './buildkit.ts';
-export { defaultImage as defaultBuildKitImage } from './programs.ts';
+export { defaultImage as defaultBuildKitImage } from './launchers.ts';

@@ -30,7 +30,7 @@ import {
   removeContainer,
   runContainer,
   runProgram,
-} from './programs.ts';
+} from './launchers.ts';
 
 export interface SupervisorOptions extends Containers {
   /** For the cache of Skein's own BuildKit. */
