@@ -240,6 +240,8 @@ function remedyFor(
   const target = copyIn(inventories.get(newest), volume);
   if (successor && target && (target.identity?.generation ?? 0) < successor.generation)
     return `${there} has only an older one: ${choice}`;
+  if (successor?.how === 'moved' && target && target.identity?.data !== identity?.data)
+    return `${there} has another one of that name: ${choice}`;
   return isRetired(identity) && successor && !isSplit
     ? `the newest one is on ${there}: use it with ${assign(there)}, or name another node if that copy is lost for good`
     : `${there} has a newer one: ${choice}`;

@@ -108,6 +108,27 @@ test('a forgotten slot that takes the copy of another service hears where its ow
   assert.match(swarm.ps(), /^n3 RUNNING/);
 });
 
+test('a forgotten slot returns to the copy that names it, also if a reader was there first', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  await swarm.scale(0n);
+  swarm.store.update((tx) => changeClaims(tx, () => []));
+  await swarm.deploy(withVolumes('reader', ['data'], { policy: 'follow', mount: { readOnly: true } }));
+  swarm.nodes.get('n2').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'gone.1' } });
+  await swarm.scale(1n);
+  assert.deepEqual([swarm.ps('reader'), swarm.ps()], ['n1 RUNNING', 'n1 RUNNING']);
+});
+
+test('no advice leads to other data on the target of a forgotten move', async () => {
+  await using swarm = await Swarm.with();
+  await swarm.scale(0n);
+  const restore = swarm.backUp();
+  await swarm.move('n2');
+  Object.assign(swarm.nodes.get('n2').volumes.get('data')?.identity ?? assert.fail(), { data: 'a', owner: 'gone.1' });
+  await restore();
+  await swarm.scale(1n);
+  assert.match(swarm.ps(), /^PENDING .*: host-n2 has another one of that name: compare them/);
+});
+
 test('after a restore, removing the older copy leads the task to the newer one', async () => {
   await using swarm = await Swarm.with();
   const restore = swarm.backUp();

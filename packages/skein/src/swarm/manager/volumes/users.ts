@@ -37,7 +37,10 @@ export function usersOf(tx: ReadTransaction, volume: string, inventories: Invent
 
 /** @returns the writers that only their copies name, as after a restore. */
 export function ownersOf(tx: ReadTransaction, volume: string, inventories: Inventories): User[] {
-  const claims = claimsIn(tx).ofVolume(volume);
+  // The claim of a reader or a job does not tell who writes.
+  const claims = claimsIn(tx)
+    .ofVolume(volume)
+    .filter((claim) => claim.role === Role.WRITER || !isCurrent(claim) || !isSettled(claim));
   return copiesOf(inventories, volume).flatMap(({ nodeId, identity }) => {
     const [, service, slot] = /^(.+)\.(\d+)$/.exec(identity?.owner ?? '') ?? [];
     const isClaimed = claims.some(
