@@ -273,7 +273,9 @@ export class History {
     world.command(`rm ${volume} on ${nodeId}${force ? ' by force' : ''}`, async (signal) => {
       await world.volumes.remove(volume, nodeId, signal, force);
       if (force) world.ledger.giveUp(volume);
-      else if (copy && node.volumes.get(volume) !== copy) world.ledger.removed('volume rm --node', volume, copy);
+      // The swarm only forgets the copy of a removed node.
+      else if (copy && (node.volumes.get(volume) !== copy || !this.#hasNode(nodeId)))
+        world.ledger.removed('volume rm --node', volume, copy);
     });
   }
 
