@@ -31,7 +31,7 @@ export interface NetworkDBConfig {
   readonly reapPeersInterval: number;
   /** One failed node is tried again in each interval. */
   readonly reconnectInterval: number;
-  /** How often to check that a bootstrap address is a member. */
+  /** How often to check that a bootstrap address is a member. After a failed join, the check comes sooner. */
   readonly rejoinInterval: number;
   readonly rejoinRetry: number;
   readonly rejoinDuration: number;

@@ -4,6 +4,9 @@ import type { BulkSyncer } from './bulk-sync.ts';
 import type { ClusterLink } from './cluster-link.ts';
 import type { Context } from './context.ts';
 
+/** Of `rejoinInterval`. A restarted node has to be back well within the minute for which its former records count. */
+const SHARE_AFTER_FAILURE = 1 / 12;
+
 /**
  * Keeps the cluster connected: joins the bootstrap addresses when none is a member, and tries failed peers until they
  * return.
@@ -46,21 +49,24 @@ export class Rejoiner {
         return true;
       } catch (error) {
         if (this.#stop.signal.aborted) return false;
-        logger.warn('could not join any bootstrap address', { addresses: this.#bootstrap, error });
-        if (clock.now() + config.rejoinRetry > until) return false;
+        if (clock.now() + config.rejoinRetry > until) {
+          logger.warn('could not join any bootstrap address', { addresses: this.#bootstrap, error });
+          this.#schedule(config.rejoinInterval * SHARE_AFTER_FAILURE);
+          return false;
+        }
       }
       await sleep(clock, config.rejoinRetry, this.#stop.signal);
     }
   }
 
-  #schedule(): void {
-    const { clock, config } = this.#context;
+  #schedule(delay = this.#context.config.rejoinInterval): void {
+    const { clock } = this.#context;
     if (this.#stop.signal.aborted) return;
     if (this.#rejoinTimer) clock.clearTimeout(this.#rejoinTimer);
     this.#rejoinTimer = clock.setTimeout(() => {
       this.#schedule();
       if (this.#isCutOff()) void this.#join();
-    }, config.rejoinInterval);
+    }, delay);
   }
 
   #isCutOff(): boolean {

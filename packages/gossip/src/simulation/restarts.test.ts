@@ -55,3 +55,16 @@ test('after several quick restarts, only the last name lives at the address', as
   );
   await fc.assert(property, { numRuns: 100 });
 });
+
+// The daemon keeps the records of its former life for a minute. A node that joins later loses its peers' containers.
+test('a node that finds no bootstrap address joins soon after one starts', async () => {
+  const property = fc.asyncProperty(fc.nat(90_000), async (lateMs) => {
+    await using cluster = new SimulatedCluster(1, 'bytes');
+    const { db } = await cluster.add(1);
+    void db.bootstrap([cluster.addressOf(0).host]);
+    await cluster.clock.advance(lateMs);
+    const { db: other } = await cluster.add(0);
+    assert.ok(await cluster.clock.until(() => other.peers().some(({ name }) => name === db.nodeName), 20_000));
+  });
+  await fc.assert(property, { numRuns: 20 });
+});
