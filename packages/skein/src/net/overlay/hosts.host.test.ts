@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { eventually } from '../../base/testing.ts';
 import { reaches, show } from '../links/testing.ts';
 import { chooseSubnet } from '../local/node/pools.ts';
-import { type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
+import { TestGossip, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayContainer } from './types.ts';
 
 const ip = ({ namespace }: TestHost, command: string): string => show(namespace.path, 'ip', ...command.split(' '));
@@ -105,4 +105,26 @@ test('rows that only wait to be written do not count as wrong', async () => {
   await there.driver.attach(testContainer('b', 4, [shared]));
   await eventually('the record arrives', () => found.length > 0);
   assert.deepEqual(found[0], []);
+});
+
+test('a daemon that starts while the data path changes keeps the peers whose records it lacks', async () => {
+  await using underlay = new TestUnderlay('late');
+  const [here, there, shared] = [await underlay.addHost(), await underlay.addHost(), testNetwork(92)];
+  const a = await here.driver.attach(testContainer('aa', 3, [shared]));
+  const b = await there.driver.attach(testContainer('bb', 4, [shared]));
+  const moved = (vtep: string) => vtep.replace('192.0.2.', '192.0.2.1');
+  const hosts = [here, there];
+  const vteps = Object.fromEntries(hosts.map(({ vtep }) => [vtep, moved(vtep)]));
+  assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.92.4'));
+  for (const host of hosts) ip(host, `address add ${moved(host.vtep)}/24 dev eth0`);
+  for (const host of hosts) await host.driver[Symbol.asyncDispose]();
+  for (const host of hosts) {
+    host.driver = underlay.driverFor(host);
+    await host.driver.adopt(new Set([a.containerId, b.containerId]));
+    const gossip = new TestGossip().node(host.name, host.vtep).asNetworkDB();
+    const spare = { vtep: host.vtep, dataPathPort: 4789, vteps };
+    assert.deepEqual(await host.driver.joinCluster({ gossip, vtep: moved(host.vtep), dataPathPort: 4790, spare }), []);
+  }
+  assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.92.4'));
+  assert.match(show(`${here.namespaceDirectory}/1-net92xxxxx`, 'bridge', 'fdb'), /dst 192\.0\.2\.16 /);
 });

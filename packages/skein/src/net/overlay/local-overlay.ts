@@ -165,10 +165,13 @@ export class LocalOverlay {
     const mtu = ends.spare ? withSpareMtu(mtuAt(ends), mtuAt(ends.spare)) : mtuAt(ends);
     ({ link: this.#mtu, route: this.#routeMtu } = mtu);
     if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(ends.vtep);
+    // The first call completes a move during which an earlier daemon died.
+    const restoreRows = isMoving || mtuBefore === 0 ? this.tables.saveUnknownRows() : undefined;
     // In this order: if the disk is full, the next call has to see that the tables have yet to move.
     this.#store(this.network, ends);
     this.#tunnel = endsOf(ends);
     const hasNewTunnel = await this.#make(this.network).finally(() => isMoving && this.tables.moveTo(this.#tunnel));
+    if (hasNewTunnel) restoreRows?.();
     if (isMoving) this.tables.flush();
     else if (hasNewTunnel || mtuBefore !== this.#mtu) this.tables.rebuild();
     this.#check.passed();

@@ -14,8 +14,8 @@ import { type LocalView, type PeerRows, PeerTable } from '../peers/peers.ts';
 import type { StoredEndpoint } from '../state.ts';
 import { subnetOf } from '../subnets.ts';
 import type { EndpointState, ForwardingReport, OverlayNetwork, TunnelEnds } from '../types.ts';
-import { plainVteps, sendingVtep } from './ends.ts';
-import { inspectPeerRows, inspectTunnel, reconcilePeerRows } from './peer-rows.ts';
+import { plainVteps, sendingVtep, usesEsp } from './ends.ts';
+import { inspectPeerRows, inspectTunnel, presentPeerRows, reconcilePeerRows } from './peer-rows.ts';
 
 /** Changes within this time are programmed together. */
 const programDelayMs = 10;
@@ -84,6 +84,29 @@ export class ForwardingTables {
     this.#peers.readdress((vtep) => this.#vtepFor(vtep));
     [this.#written, this.#before] = [undefined, undefined];
     this.#schedule();
+  }
+
+  /**
+   * Saves an earlier daemon's rows before the tunnels are replaced, because their records may not have arrived yet.
+   * @returns a function that gives them to the new tunnels.
+   */
+  saveUnknownRows(): (() => void) | undefined {
+    const { network } = this.#local();
+    const name = networkNamespaceName(network.id);
+    if (!this.#keepsUnknownRows || !this.#host.namespaces.has(name)) return undefined;
+    using before = this.#host.namespaces.open(name);
+    const saved = network.subnets.map((_, position) => presentPeerRows(before, position));
+    return () => {
+      // Only a peer with a record gets a security association.
+      if (usesEsp(network, this.#ends)) return;
+      using overlay = this.#host.namespaces.open(name);
+      for (const [position, rows] of saved.entries()) {
+        if (rows === undefined) continue;
+        const moved = [...rows.forwarding].map(([mac, vtep]) => [mac, this.#vtepFor(vtep) ?? ''] as const);
+        const forwarding = new Map(moved.filter(([, vtep]) => vtep !== ''));
+        reconcilePeerRows(overlay, position, { ...rows, forwarding }, false);
+      }
+    };
   }
 
   /** Forgets all peers after `keepMs`, except those that a new gossip announces again. */

@@ -45,6 +45,13 @@ export function reconcilePeerRows(
   };
 }
 
+/** @returns the rows of a subnet's tunnel, or undefined if it has no tunnel. */
+export function presentPeerRows(overlay: NetworkNamespace, position: number): PeerRows | undefined {
+  using route = RouteSocket.open(overlay);
+  const tunnel = route.links.get(vxlanName(position));
+  return tunnel && readPeerRows(route, tunnel);
+}
+
 /** @returns how the tunnel of a subnet differs, or undefined if it is as it should be. */
 export function inspectTunnel(overlay: NetworkNamespace, position: number, vni: number): RowDifference | undefined {
   using route = RouteSocket.open(overlay);
