@@ -24,6 +24,7 @@ const isWell = (host: Host): boolean =>
 export function reach(world: World): Rule {
   const pairs = new Map<string, { client: Container; server: Container; virtualIp: string }>();
   const unwanted = new Set<string>();
+  let lastLeader: object | undefined;
   /** By the address of a task. */
   const hosts = new Map<string, Host>();
   const counts = (container: Container): boolean =>
@@ -61,7 +62,13 @@ export function reach(world: World): Rule {
   }
 
   return {
-    committed(events, { control }) {
+    committed(events, leader) {
+      const { control } = leader;
+      // A leader may die before its commit is reported.
+      if (leader !== lastLeader)
+        for (const { id, desiredState } of control.store.view((tx) => tx.list('task')))
+          if (desiredState > TaskState.RUNNING) unwanted.add(id);
+      lastLeader = leader;
       for (const { table, object } of events) {
         const task = table === 'task' && control.store.view((tx) => tx.get('task', object.id));
         if (task !== false && (task?.desiredState ?? Infinity) > TaskState.RUNNING) unwanted.add(object.id);

@@ -12,19 +12,24 @@ export function addresses(world: World): Rule {
   const isMember = ({ labels }: Container) =>
     world.read((tx) => tx.get('node', labels['com.docker.swarm.node.id'] ?? ''));
   /** A backup does not know the later tasks. So their addresses count as free while their nodes stop them. */
-  let beforeRestore = new Set<Container>();
-  const isForgotten = (container: Container): boolean =>
-    beforeRestore.has(container) && !world.read((tx) => tx.get('task', container.taskId));
+  let beforeRestore = new Set<string>();
+  const taskIds = new Set<string>();
+  const isForgotten = ({ taskId }: Container): boolean =>
+    beforeRestore.has(taskId) && !world.read((tx) => tx.get('task', taskId));
   return {
+    committed(events) {
+      for (const { table, object } of events) if (table === 'task') taskIds.add(object.id);
+    },
+    // A node may still be preparing a task, which then has no container yet.
     restored() {
-      beforeRestore = new Set(world.hosts.flatMap(({ kernel }) => [...kernel.containers.values()]));
+      beforeRestore = new Set(taskIds);
     },
     managerStarted: ({ control: { store } }) => watchSafety({ store, failures }),
     everySecond: () => failures.length > 0 && world.check(rule, errorText(failures[0])),
     started(container) {
       const address = container.namespace?.links[0]?.address;
       const rival = world.running().find((each) => each !== container && each.namespace?.links[0]?.address === address);
-      const isWrong = rival && isMember(rival) && isMember(container) && !isForgotten(rival);
+      const isWrong = rival && isMember(rival) && isMember(container) && ![rival, container].some(isForgotten);
       world.check(rule, isWrong && `${container.name} and ${rival.name} both have ${address}`);
     },
   };
