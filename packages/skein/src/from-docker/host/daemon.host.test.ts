@@ -16,3 +16,21 @@ test('the children of a dockerd are no further dockerds, even if they end during
   const node = [process.execPath, '--conditions=source', '--input-type=module', '-e', script];
   assert.equal(execFileSync('unshare', ['--net', ...node], { encoding: 'utf8', timeout: 120_000 }), 'true\n');
 });
+
+test('a daemon that has no command line yet is starting, and one that has ended is not', () => {
+  // The kernel shows none during exec. Here, a shell stretches that moment.
+  const script = `import { Daemon } from '${import.meta.resolve('./daemon.ts')}';
+    for (const command of ['sleep 0.3; exec -a dockerd sleep 20', 'exit 1']) {
+      const launch = { by: 'command', words: ['/bin/bash', '-c', command], environment: process.env };
+      const daemon = new Daemon('dockerd', { ...launch, directory: '/', log: '/dev/null' }, async () => {
+        if (!daemon.isRunning) throw new Error('no answer');
+      });
+      console.log(await daemon.start().then(() => 'answers', ({ message }) => message));
+      await daemon.stop('SIGTERM');
+    }`;
+  const node = [process.execPath, '--conditions=source', '--input-type=module', '-e', script];
+  assert.equal(
+    execFileSync('unshare', ['--net', ...node], { encoding: 'utf8', timeout: 120_000 }),
+    'answers\ndockerd did not start. Its log: /dev/null\n',
+  );
+});

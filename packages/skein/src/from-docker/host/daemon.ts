@@ -1,5 +1,5 @@
 /** Starts and stops this host's dockerd or skeind: through systemd, or else with the command line that it had. */
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
@@ -111,12 +111,15 @@ export class Daemon {
   async start(): Promise<void> {
     const launch = this.#launch;
     if (launch.by === 'systemd') startUnits([...launch.sockets, launch.service]);
-    else if (!this.isRunning) await spawnDetached(launch);
+    const child = launch.by === 'command' && !this.isRunning ? await spawnDetached(launch) : undefined;
+    // A new process has no command line for a moment, so it cannot be found by that.
+    const isGone = (): boolean =>
+      (child === undefined || (child.exitCode ?? child.signalCode) !== null) && !this.isRunning;
     let reason = '';
     const answers = async (): Promise<boolean> => {
       reason = await this.#ask().then(() => '', errorText);
       if (reason === '') return true;
-      if (launch.by === 'systemd' ? hasFailed(launch.service) : !this.isRunning) throw this.#failure('did not start');
+      if (launch.by === 'systemd' ? hasFailed(launch.service) : isGone()) throw this.#failure('did not start');
       return false;
     };
     if (!(await waitUntil(answers, startTimeoutMs))) throw this.#failure(`does not answer (${reason})`);
@@ -153,7 +156,12 @@ export class Daemon {
   }
 }
 
-async function spawnDetached({ words, environment, directory, log }: Launch & { by: 'command' }): Promise<void> {
+async function spawnDetached({
+  words,
+  environment,
+  directory,
+  log,
+}: Launch & { by: 'command' }): Promise<ChildProcess> {
   const [program = '', ...rest] = words;
   using opened = new DisposableStack();
   const output = opened.adopt(openSync(log, 'a', 0o600), closeSync);
@@ -165,4 +173,5 @@ async function spawnDetached({ words, environment, directory, log }: Launch & { 
   });
   await once(child, 'spawn');
   child.unref();
+  return child;
 }
