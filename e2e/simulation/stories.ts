@@ -68,6 +68,26 @@ export const stories: Record<string, Plan> = {
     },
   },
 
+  'three-of-four-managers-with-new-addresses': {
+    hosts: 4,
+    managers: 4,
+    async story(world, user) {
+      const [first, ...others] = world.hosts as [Host, ...Host[]];
+      using troubles = new DisposableStack();
+      for (const host of world.hosts) troubles.use(host.trouble('host'));
+      // The only manager that the others can find misses a write, and so cannot lead.
+      first.cutPower(40_000);
+      await sleep(15_000);
+      await user.updateNode('pause', first, { availability: NodeSpec_Availability.PAUSE });
+      await user.updateNode('activate', first, { availability: NodeSpec_Availability.ACTIVE });
+      for (const host of others) {
+        host.cutPower(1_000);
+        host.machine.address = host.machine.address.replace(/\d+$/, '2');
+      }
+      await sleep(60_000);
+    },
+  },
+
   'leader-dies-after-a-promotion': {
     hosts: 2,
     managers: 1,

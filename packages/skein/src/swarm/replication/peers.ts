@@ -56,7 +56,14 @@ export interface MembershipAnswer {
 
 /** The first line of each stream. */
 type Opening = (Question | { readonly kind: 'etcd' }) & { readonly incarnation: number };
-type Answer = { readonly answer: unknown } | { readonly refused: string; readonly incarnation: number };
+type Answer = { readonly answer: unknown } | Refusal;
+
+interface Refusal {
+  readonly refused: string;
+  readonly incarnation: number;
+  /** By node ID. A majority may be missing only because managers have moved at once, and do not find each other. */
+  readonly addresses?: Readonly<Record<string, string>> | undefined;
+}
 
 export interface PeersOptions {
   readonly nodeId: string;
@@ -189,6 +196,8 @@ export class Peers implements Disposable {
       const answer = JSON.parse(await unlessAborted(readLine(stream), waiting)) as Answer;
       if ('answer' in answer) return { stream, answer: answer.answer };
       if (answer.incarnation > incarnation()) onSuperseded();
+      for (const [other, address] of Object.entries(answer.addresses ?? {}))
+        if (this.#peers.has(other)) network.suggest?.(other, address);
       throw new SkeinError('Unavailable', answer.refused);
     } catch (error) {
       stream.destroy();
@@ -197,7 +206,7 @@ export class Peers implements Disposable {
   }
 
   async #accept(nodeId: string, stream: Duplex): Promise<void> {
-    const { incarnation, sockets, nodeId: own, answer, onSuperseded } = this.#options;
+    const { incarnation, network, sockets, nodeId: own, answer, onSuperseded } = this.#options;
     const waiting = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(answerTimeoutMs)]);
     const opening = JSON.parse(await unlessAborted(readLine(stream), waiting)) as Opening;
     const reply = (line: Answer) => stream.write(`${JSON.stringify(line)}\n`);
@@ -217,7 +226,8 @@ export class Peers implements Disposable {
       try {
         reply({ answer: (await answer(nodeId, opening)) ?? null });
       } catch (error) {
-        reply({ refused: errorText(error), incarnation: incarnation() });
+        const addresses = this.#peers.has(nodeId) ? network.learnedAddresses?.() : undefined;
+        reply({ refused: errorText(error), incarnation: incarnation(), addresses });
       }
       stream.end();
     }

@@ -9,6 +9,10 @@ export interface PeerNetwork {
   connect(nodeId: string, signal: AbortSignal): Promise<Duplex>;
   /** Calls `listener` for each stream that another manager opens. @returns a function that removes the listener. */
   onStream(listener: (nodeId: string, stream: Duplex) => void): () => void;
+  /** @returns the addresses that managers have given here, by node ID. */
+  learnedAddresses?(): Record<string, string>;
+  /** Takes the address that a third manager has learned. */
+  suggest?(nodeId: string, address: string): void;
 }
 
 /** `alone`: the only manager, which always leads. `leaderless`: too few managers are reachable, or they are electing. */

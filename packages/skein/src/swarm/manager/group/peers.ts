@@ -32,13 +32,15 @@ export interface PeersOptions {
 
 /**
  * Connections to the other managers' ports. Their addresses come from the store, and from the managers themselves when they
- * connect: one that returns with a new address finds the others, and they learn it. If another one has moved meanwhile, only
- * this node's session names its address.
+ * connect: one that returns with a new address finds the others, and they learn it. If another one has moved meanwhile,
+ * this node's session or a third manager names its address.
  */
 export class Peers implements PeerNetwork {
   readonly #options: PeersOptions;
   /** `host:port` by node ID. BOUNDED by the number of managers, as only they are admitted. */
   readonly #learned = new Map<string, string>();
+  /** Addresses from third managers. Each is tried once, so an outdated one delays no later call. BOUNDED by the managers. */
+  readonly #suggested = new Map<string, string>();
   readonly #replicationListeners = new Set<(nodeId: string, stream: Duplex) => void>();
   readonly #engineListeners = new Set<(stream: Duplex) => void>();
   #store: Store | undefined;
@@ -68,6 +70,14 @@ export class Peers implements PeerNetwork {
   /** @returns the address that a manager gave last; undefined if it has not connected. */
   learnedAddress(nodeId: string): string | undefined {
     return this.#learned.get(nodeId);
+  }
+
+  learnedAddresses(): Record<string, string> {
+    return Object.fromEntries(this.#learned);
+  }
+
+  suggest(nodeId: string, address: string): void {
+    this.#suggested.set(nodeId, address);
   }
 
   async connect(nodeId: string, signal: AbortSignal): Promise<Duplex> {
@@ -126,7 +136,8 @@ export class Peers implements PeerNetwork {
   async #dial(nodeId: string, protocol: string, signal: AbortSignal): Promise<TLSSocket> {
     const stored = this.#store?.view((transaction) => transaction.get('node', nodeId))?.managerStatus?.addr;
     const known = [this.#learned.get(nodeId), this.#options.addressInSession?.(nodeId), stored];
-    const addresses = new Set(known.filter((address) => address !== undefined));
+    const addresses = new Set([...known, this.#suggested.get(nodeId)].filter((address) => address !== undefined));
+    this.#suggested.delete(nodeId);
     let failure: unknown = new SkeinError('Unavailable', `the address of manager ${nodeId} is unknown`);
     for (const address of addresses) {
       if (address === '') continue;
