@@ -47,7 +47,8 @@ function quantile(values: readonly number[], share: number): number {
 
 test('half of 20 nodes detect a dead host within 2.5 s, and 99 % within 5 s', async (t) => {
   const times: number[] = [];
-  for (let seed = 1; seed <= 25; seed++) {
+  // All nodes notice a death at nearly the same time. So a 99th percentile needs hundreds of deaths.
+  for (let seed = 1; seed <= 300; seed++) {
     await using cluster = await stableCluster(seed);
     const [victim, ...others] = cluster.nodes;
     assert.ok(victim);
@@ -58,7 +59,8 @@ test('half of 20 nodes detect a dead host within 2.5 s, and 99 % within 5 s', as
   t.diagnostic(`first ${Math.min(...times)} ms, p50 ${p50}, p90 ${quantile(times, 0.9)}, p99 ${p99}`);
   assert.ok(p50 <= 2.5 * SECOND, `p50 ${p50} ms`);
   assert.ok(p99 <= 5 * SECOND, `p99 ${p99} ms`);
-  assert.ok(Math.min(...times) >= 1.4 * SECOND, 'a host may be unreachable for a second without being declared dead');
+  // The second half of a probe whose ping was lost before the death, the suspicion, and the check of the host.
+  assert.ok(Math.min(...times) >= 250 + 780 + 300, 'a host may be unreachable for a second without being declared dead');
 });
 
 test('a node answers pings across a round trip of 600 ms, and an unreachable one does not', async () => {
@@ -130,21 +132,25 @@ test('a daemon that has announced its restart stays a member for two minutes, un
 });
 
 test('a node that was cut off for three seconds and declared dead is back within 5 s', async () => {
-  await using cluster = await stableCluster(7);
-  const [victim, ...others] = cluster.nodes;
-  assert.ok(victim);
-  const announced: string[] = [];
-  others[0]?.db.onPeerLost(() => announced.push(...(others[0]?.db.failedHosts() ?? [])));
-  cluster.network.partition([victim.address]);
-  await cluster.clock.advance(3 * SECOND);
-  assert.deepEqual(announced, [victim.address.host]);
-  assert.deepEqual(others[0]?.db.failedHosts(), [victim.address.host]);
-  const isComplete = (): boolean => cluster.nodes.every(({ db }) => db.stats().members === NODES);
-  cluster.network.heal();
-  assert.ok(await cluster.clock.until(isComplete, 5 * SECOND, STEP), 'not complete within 5 s');
-  assert.deepEqual(others[0]?.db.failedHosts(), []);
-  // The node suspected all others, but nobody confirmed that.
-  assert.equal(victim.db.stats().failures, 0);
+  for (let seed = 1; seed <= 25; seed++) {
+    await using cluster = await stableCluster(seed);
+    const [victim, ...others] = cluster.nodes;
+    assert.ok(victim);
+    const announced: string[] = [];
+    others[0]?.db.onPeerLost(() => announced.push(...(others[0]?.db.failedHosts() ?? [])));
+    cluster.network.partition([victim.address]);
+    await cluster.clock.advance(3 * SECOND);
+    // One death in ten takes longer to notice.
+    await detectionTimes(cluster, others);
+    assert.deepEqual(announced, [victim.address.host]);
+    assert.deepEqual(others[0]?.db.failedHosts(), [victim.address.host]);
+    const isComplete = (): boolean => cluster.nodes.every(({ db }) => db.stats().members === NODES);
+    cluster.network.heal();
+    assert.ok(await cluster.clock.until(isComplete, 5 * SECOND, STEP), `seed ${seed}: not complete within 5 s`);
+    assert.deepEqual(others[0]?.db.failedHosts(), []);
+    // The node suspected all others, but nobody confirmed that.
+    assert.equal(victim.db.stats().failures, 0);
+  }
 });
 
 test('each of 20 idle nodes sends less than 550 bytes of gossip per second', async (t) => {

@@ -3,6 +3,9 @@ import type { Address } from '../wire/index.ts';
 
 const keyOf = ({ host, port }: Address): string => `${host} ${port}`;
 
+/** TCP repeats an unanswered SYN after this many ms, and doubles the pause each time (RFC 6298). */
+const FIRST_RETRANSMISSION = 1_000;
+
 /** The quality of the network. */
 export interface Conditions {
   /** Share of packets that are lost. */
@@ -114,13 +117,14 @@ export class SimulatedNetwork<Port> {
   exchange<T>(from: Address, to: Address, timeout: number, answer: (port: Port) => T): Promise<T> {
     return new Promise((resolve, reject) => {
       const unreachable = (): void => reject(new Error(`${to.host} is unreachable`));
-      this.clock.setTimeout(() => {
+      const arrive = (waited: number): void => {
         const port = this.port(from, to);
         if (!port) {
-          this.clock.setTimeout(unreachable, timeout);
+          const next = 2 * waited + FIRST_RETRANSMISSION;
+          this.clock.setTimeout(next < timeout ? () => arrive(next) : unreachable, Math.min(next, timeout) - waited);
           return;
         }
-        if (this.#stopped.has(keyOf(to))) this.clock.setTimeout(unreachable, timeout);
+        if (this.#stopped.has(keyOf(to))) this.clock.setTimeout(unreachable, timeout - waited);
         this.handOver(to, () => {
           try {
             const result = answer(port);
@@ -129,7 +133,8 @@ export class SimulatedNetwork<Port> {
             reject(error as Error);
           }
         });
-      }, this.delay());
+      };
+      this.clock.setTimeout(() => arrive(0), this.delay());
     });
   }
 
