@@ -60,7 +60,10 @@ test('half of 20 nodes detect a dead host within 2.5 s, and 99 % within 5 s', as
   assert.ok(p50 <= 2.5 * SECOND, `p50 ${p50} ms`);
   assert.ok(p99 <= 5 * SECOND, `p99 ${p99} ms`);
   // The second half of a probe whose ping was lost before the death, the suspicion, and the check of the host.
-  assert.ok(Math.min(...times) >= 250 + 780 + 300, 'a host may be unreachable for a second without being declared dead');
+  assert.ok(
+    Math.min(...times) >= 250 + 780 + 300,
+    'a host may be unreachable for a second without being declared dead',
+  );
 });
 
 test('a node answers pings across a round trip of 600 ms, and an unreachable one does not', async () => {
