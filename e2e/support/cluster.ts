@@ -56,6 +56,7 @@ function withDefaults(nodes: number, flags: Readonly<Record<string, readonly str
 export class Cluster implements AsyncDisposable {
   readonly lab: Lab;
   readonly #temporary: string;
+  #ubuntuWritten: Promise<void> | undefined;
   readonly #forget: () => void;
   /** Undefined: all checks. */
   #skippedChecks: readonly CheckName[] | undefined;
@@ -113,7 +114,9 @@ export class Cluster implements AsyncDisposable {
     docker: (host: string) => readonly string[] = () => ['docker'],
   ): Promise<void> {
     const archive = join(this.#temporary, 'ubuntu.tar');
-    await writeUbuntuRootfs(archive);
+    // Only once: a second caller would empty the archive while the first one imports it.
+    this.#ubuntuWritten ??= writeUbuntuRootfs(archive);
+    await this.#ubuntuWritten;
     await Promise.all(hosts.map((host) => this.mustAsync(host, [...docker(host), ...importArguments(archive)])));
   }
 
