@@ -1,4 +1,5 @@
 /** Answers the API's clients with an error, so that none waits for a daemon that does not come. */
+import { closeSync } from 'node:fs';
 import type { Server } from 'node:http';
 import { copyDescriptor } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
@@ -13,7 +14,7 @@ export class Refusals {
   readonly #logger: Logger;
   #server: Server | undefined;
 
-  /** @param socket a listening descriptor, which stays open. */
+  /** @param socket a listening descriptor, which stays open until `close`. */
   constructor(socket: number, logger: Logger) {
     this.#socket = socket;
     this.#logger = logger;
@@ -25,6 +26,11 @@ export class Refusals {
       this.#server?.close();
       this.#server = undefined;
     } else this.#server ??= this.#listen();
+  }
+
+  close(): void {
+    this.set(false);
+    closeSync(this.#socket);
   }
 
   #listen(): Server {

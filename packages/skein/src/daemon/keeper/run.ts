@@ -63,7 +63,9 @@ class KeeperRun {
     this.#logger = logger;
     this.#output = new KeeperOutput({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
     this.#gossip = new GossipProcess(dataRoot, execRoot, logger);
-    const sides = sideNames.filter((name) => name in (readRecord(execRoot)?.sides ?? {}));
+    const record = readRecord(execRoot);
+    // Another keeper's record says nothing about this one's descriptors.
+    const sides = record?.pid === process.pid ? sideNames.filter((name) => name in (record.sides ?? {})) : [];
     this.#refusals = ['api' as const, ...sides].map((name) => new Refusals(descriptors[name], logger));
   }
 
@@ -76,6 +78,8 @@ class KeeperRun {
       const reason = await this.#check();
       if (reason !== undefined) {
         await this.#step(() => this.#release());
+        // The kernel would close them after this process looks gone. Releases up to 0.3.0 then leave docker.sock alone.
+        for (const each of this.#refusals) each.close();
         return reason;
       }
       await sleep(checkIntervalMs);
