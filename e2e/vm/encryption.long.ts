@@ -22,13 +22,18 @@ test('Skein and dockerd share an encrypted network, and its keys rotate without 
   // The managers replace the keys that a removed node knows.
   const spi = 'ip xfrm policy | grep -o "spi [^ ]*"';
   const before = await Promise.all(machines.map((machine) => machine.run(spi)));
-  const pings = machines.map((machine, index) =>
-    machine.run(`${inWeb} ping -i 0.1 -c 700 ${addresses[1 - index]} | grep received`),
-  );
+  const pings = machines.map((machine, index) => machine.run(`${inWeb} ping -i 0.1 -c 700 -q ${addresses[1 - index]}`));
   const probe = `${root}/e2e/support/probe.ts ${one.address}:2377 ${token} /tmp/probe drain 500`;
   const removal = one.run(`docker node rm --force $(cd ${root}; node_modules/.bin/node --conditions=source ${probe} |
     grep -o '"nodeId":"[^"]*"' | cut -d'"' -f4)`);
-  for (const result of (await Promise.all([removal, ...pings])).slice(1)) assert.match(result, / 700 packets received/);
+  const [, ...summaries] = await Promise.all([removal, ...pings]);
+  for (const [index, machine] of machines.entries()) {
+    // The kernel counts, because ping's small buffer also gets the other side's requests, and overflows in a pause.
+    const counters = await machine.run(`${inWeb} grep ^Icmp: /proc/net/snmp`);
+    const [names = [], values = []] = counters.split('\n').map((line) => line.split(' '));
+    const details = `${machine.name}: ${summaries[index]}${await machine.run('cat /proc/net/xfrm_stat')}`;
+    assert.equal(values[names.indexOf('InEchoReps')], '700', `${counters}${details}`);
+  }
   const after = await Promise.all(machines.map((machine) => machine.run(spi)));
   assert.ok(
     before.every((each, index) => each !== after[index]),
