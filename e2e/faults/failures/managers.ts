@@ -66,10 +66,11 @@ function replacedProgram(name: string, replace: string, finding: RegExp, remedy:
     finding,
     async cause(cluster) {
       cluster.must('node3', ['sh', '-c', `${replace} && mount --bind /run/other-etcd ${program}`]);
+      // The daemon's own count may go on from the failure before.
+      const ends = (): number => logOf(cluster, 'node3').match(/etcd has ended and is started again/g)?.length ?? 0;
+      const before = ends();
       signalEtcd(cluster, 'node3', 'SIGKILL');
-      await until('etcd has ended five times', () =>
-        /"times":5/.test(logOf(cluster, 'node3').split('SIGKILL').at(-1) ?? ''),
-      );
+      await until('etcd has ended five times', () => ends() >= before + 5);
       return {
         follow(advice) {
           assert.match(advice, remedy);
