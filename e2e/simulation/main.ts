@@ -32,6 +32,8 @@ function* wanted(): Generator<{ name: string; seed: number; plan?: Plan }> {
   for (let seed = Math.max(...seeds) + 1; performance.now() < end; seed++) yield { name: `seed ${seed}`, seed };
 }
 
+// A search that crashes can be repeated, too.
+if (values.minutes !== undefined) console.log(`the search begins with seed ${seeds[0]}`);
 const counts = new Map<string, number>();
 let [runs, failures, simulatedMs] = [0, 0, 0];
 for (const { name, seed, plan } of wanted()) {

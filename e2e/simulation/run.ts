@@ -4,7 +4,9 @@ import { existsSync, mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Line, timeOf } from './history.ts';
-import { as, running } from './platform/process.ts';
+import { as, Process, running } from './platform/process.ts';
+import { openSockets } from './platform/sockets.ts';
+import { releaseSignals } from './platform/time.ts';
 import { parsedChains } from './platform/tls.ts';
 import type { Plan } from './scenario.ts';
 
@@ -46,10 +48,17 @@ export async function runSeed(
   const result = { failure, simulatedMs, counts, digest: history.digest, lines: [...history.lines] };
 
   for (const machine of world.network.machines) machine.cutPower();
+  // Node keeps each open stream of HTTP/2, and through it the whole run. What the daemons do next happens in a dead process.
+  const last = new Process(world.outside.machine);
+  last.after(0, () => {
+    last.kill();
+    for (const socket of openSockets) socket.destroy();
+  });
   await world.scheduler.run(() => world.now > simulatedMs, crash);
   process.off('uncaughtException', crash).off('unhandledRejection', crash);
   process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   parsedChains.clear();
+  releaseSignals();
   return result;
 }
 

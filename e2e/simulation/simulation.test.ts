@@ -5,8 +5,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
 
+/** Enough for any run, but not for a search that keeps its past runs. */
+const heapLimit = '--max-old-space-size=512';
+
 function simulate(...words: string[]): string {
-  const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), ...words];
+  const command = ['--conditions=source', heapLimit, join(import.meta.dirname, 'main.ts'), ...words];
   const { status, stdout, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' });
   assert.equal(status, 0, stdout + stderr);
   return stdout;

@@ -51,6 +51,9 @@ export function occupy<T>(process: Process, table: Map<string, T>, key: string, 
   return free;
 }
 
+/** Also those of dead processes, which must not hear of their end while the run lasts. */
+export const openSockets = new Set<Socket>();
+
 export class Socket extends Duplex {
   connecting: boolean;
   readonly localAddress: string;
@@ -66,6 +69,7 @@ export class Socket extends Duplex {
     this.localAddress = connection.local.address;
     ({ address: this.remoteAddress, port: this.remotePort } = connection.remote);
     this.#close = adopt(currentProcess(), connection, (segment) => this.receive(segment));
+    openSockets.add(this);
   }
 
   protected receive(segment: Segment): void {
@@ -93,6 +97,7 @@ export class Socket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    openSockets.delete(this);
     this.#close();
     done(error);
   }

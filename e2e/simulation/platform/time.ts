@@ -1,4 +1,5 @@
 /** Clocks and timers of simulated processes. */
+import { getEventListeners } from 'node:events';
 import timers from 'node:timers/promises';
 import { type Process, running } from './process.ts';
 import { forbid, replace } from './replace.ts';
@@ -44,6 +45,15 @@ function pause(process: Process, ms: number, value: unknown, signal: AbortSignal
   });
 }
 
+const combinedSignals: AbortSignal[] = [];
+
+/** Node keeps a signal of `AbortSignal.any` while it has listeners, and dead processes remove none. */
+export function releaseSignals(): void {
+  for (const signal of combinedSignals.splice(0))
+    for (const listener of getEventListeners(signal, 'abort'))
+      signal.removeEventListener('abort', listener as () => void);
+}
+
 export function installTime(): void {
   replace(Date, 'now', ({ process }) => dateOf(process));
   globalThis.Date = new Proxy(Date, {
@@ -79,5 +89,10 @@ export function installTime(): void {
     const reason = (): DOMException => new DOMException('The operation was aborted due to timeout', 'TimeoutError');
     process.after(limited(ms), () => timeout.abort(reason()));
     return timeout.signal;
+  });
+  replace(AbortSignal, 'any', ({ real }, signals: AbortSignal[]) => {
+    const signal = real(signals) as AbortSignal;
+    combinedSignals.push(signal);
+    return signal;
   });
 }
