@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Commands } from './commands.ts';
 import { as } from './platform/process.ts';
-import { firstDifference } from './rules/at-rest.ts';
+import { firstDifference, settleMs } from './rules/at-rest.ts';
 import { initRequest } from './user.ts';
 import type { World } from './world.ts';
 
@@ -33,7 +33,7 @@ export async function restoreBackup(world: World, user: Commands, change: () => 
   );
   for (const other of others.filter(({ manager }) => manager))
     await user.insist(() => user.updateNode('demote', other, { desiredRole: NodeRole.WORKER }));
-  world.check(rule, await world.until(() => firstDifference(world), 60_000));
+  world.check(rule, await world.until(() => firstDifference(world), settleMs));
   const backup = await user.attempt('swarm backup', () =>
     host.call(async (node) => buffer(await node.backup(AbortSignal.timeout(60_000)))),
   );
