@@ -11,7 +11,7 @@ export const commits = {
   '0.1.0': '6ed207d',
   '0.2.0': 'd81713e',
   '0.3.0': 'e557f58',
-  '0.4.0': '0b52bf6',
+  '0.4.0': '13c20e8',
 } as const;
 export type Release = keyof typeof commits;
 
