@@ -141,7 +141,9 @@ export class Dispatcher {
         const expected = this.#hasOtherManagers() ? this.#statuses.expected() : [];
         return [...this.#sessions.all(), ...expected].filter(({ nodeId }) => nodeId !== own);
       },
-      gossipAddress: ({ nodeId, address }) => store.view((tx) => gossipAddress(tx, nodeId, address)),
+      // A manager's address can change during its session.
+      gossipAddress: ({ nodeId, address }) =>
+        store.view((tx) => gossipAddress(tx, nodeId, tx.get('node', nodeId)?.status?.addr ?? address)),
       silenceMs: () => this.#heartbeatPeriodMs() * silentHostPeriods,
       gone: (nodeId) => {
         const graceMs = this.#sessions.graceMs(nodeId) || this.#heartbeatPeriodMs() * gracePeriods;

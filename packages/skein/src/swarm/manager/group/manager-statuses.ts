@@ -8,6 +8,7 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Replication } from '../../replication/index.ts';
 import type { Store } from '../../store/index.ts';
+import { hostOf } from '../server/peer.ts';
 import type { Peers } from './peers.ts';
 
 /** How often a new address of a manager is looked for. */
@@ -70,6 +71,9 @@ export class ManagerStatuses implements Disposable {
         const node = clone(NodeSchema, stored);
         if (status === undefined) delete node.managerStatus;
         else node.managerStatus = status;
+        // A manager with a new address may have opened its session before the others learned that address.
+        const hasMoved = stored.managerStatus?.addr && status?.addr && status.addr !== stored.managerStatus.addr;
+        if (hasMoved && node.status) node.status.addr = hostOf(status.addr);
         tx.update('node', node);
       }
     });
