@@ -1,48 +1,53 @@
 /** The things that users do while the faults happen. Several run at once, but only one at a time concerns a node. */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import {
+  type Cluster,
+  DataPathChange_Phase,
+  VolumeMove_Phase,
+} from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import {
   type ClusterSpec,
   ClusterSpecSchema,
-  ConfigSpecSchema,
   NodeSpec_Availability,
 } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import {
   CAConfigSchema,
   EncryptionConfigSchema,
   NodeRole,
+  NodeStatus_State,
+  UpdateStatus_UpdateState,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { runningChange } from '../../packages/skein/src/swarm/manager/data-path/paths.ts';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import { cache, specOf, volume } from './application.ts';
 import type { Host } from './host.ts';
-import { User } from './user.ts';
+import { absent, pathValue } from './rules/changes.ts';
+import { type Excuse, needs, type Outcome, type Request, User } from './user.ts';
+import type { Finding } from './verdicts.ts';
 
-export const hasManagerFiles = ({ disk }: Host): boolean =>
-  ['manager', 'keys.json'].some((name) => existsSync(join(disk.directory, 'swarm', name)));
+const conflict = 'another command is in its way';
 
 export class Commands extends User {
-  /** The configs whose creation has been acknowledged. */
-  readonly #acknowledged: string[] = [];
   readonly #busy = new Set<Host>();
-  #number = 0;
+  /** Grows with each command that changes `web`. */
+  #webCommands = 0;
   #isRotating = false;
 
   readonly all = {
     write: async () => {
-      const name = `config${++this.#number}`;
-      const spec = create(ConfigSpecSchema, { annotations: { name }, data: Buffer.from(name) });
-      if (await this.ask(`config create ${name}`, (control) => control.createConfig(spec)))
-        this.#acknowledged.push(name);
-      await this.readConfigs();
+      await this.createConfig();
+      await this.read();
     },
-    update: async () => {
-      const image = `${this.world.dice.chance(0.25) ? 'broken' : 'web'}:${++this.#number}`;
-      await this.updateService(`update --image ${image}`, 'web', (spec) => setImage(spec, image));
+    update: () => this.#update(this.world.dice.chance(0.25) ? 'broken' : 'web'),
+    rollback: () => {
+      this.#webCommands++;
+      return this.updateService('rollback', 'web');
     },
-    rollback: () => this.updateService('rollback', 'web', () => {}, 'previous'),
-    scale: () => this.#scale('web', this.world.dice.between(1, 5)),
+    scale: () => {
+      this.#webCommands++;
+      return this.#scale('web', this.world.dice.between(1, 5));
+    },
     'stop and start': async () => {
       const name = this.#pickWriter();
       await this.#scale(name, 0);
@@ -50,66 +55,76 @@ export class Commands extends User {
       await this.insist(() => this.#scale(name, 1));
     },
     'create again': async () => {
-      await this.ask('service rm cache', (control) => control.removeService(control.findService('cache').id));
-      await this.insist(() =>
-        this.ask('service create cache', (control) => {
-          const services = control.store.view((tx) => tx.list('service'));
-          return services.some(({ spec }) => spec?.annotations?.name === 'cache') || control.createService(cache());
-        }),
-      );
+      await this.removeService('cache');
+      await this.insist(() => this.createService(cache()));
     },
     'create and remove': async () => {
-      const name = `brief${++this.#number}`;
-      await this.ask(`service create ${name}`, (control) => control.createService(specOf(name, 2)));
+      const name = `brief${this.world.nextNumber()}`;
+      await this.createService(specOf(name, 2));
       await this.#wait();
-      await this.ask(`service rm ${name}`, (control) => control.removeService(control.findService(name).id));
+      await this.removeService(name);
     },
     'restart the database': () =>
       this.updateService('update --force', this.#pickWriter(), ({ task }) =>
-        Object.assign(task ?? {}, { forceUpdate: BigInt(++this.#number) }),
+        Object.assign(task ?? {}, { forceUpdate: BigInt(this.world.nextNumber()) }),
       ),
     drain: (wanted?: Host) =>
-      this.#withNode(wanted, async (host) => {
-        using _drained = host.trouble('user');
+      this.#withNode(wanted ?? this.#pickHostOfWriter(), this.world.hosts, async (host) => {
+        using _drained = host.trouble('drained');
         await this.updateNode('drain', host, { availability: NodeSpec_Availability.DRAIN });
         await this.#wait();
         await this.insist(() => this.updateNode('activate', host, { availability: NodeSpec_Availability.ACTIVE }));
       }),
-    'change a role': (wanted?: Host) => this.#withNode(wanted, (host) => this.#changeRole(host)),
-    'leave and join': (wanted?: Host) => this.#withNode(wanted, (host) => this.#leaveAndJoin(host)),
+    // The first host stays a manager, so that the others can always find one.
+    'change a role': (wanted?: Host) =>
+      this.#withNode(wanted, this.world.hosts.slice(1), (host) => this.#changeRole(host)),
+    'leave and join': (wanted?: Host) =>
+      this.#withNode(
+        wanted,
+        this.world.hosts.filter((host) => this.#mayLeave(host)),
+        (host) => this.#leaveAndJoin(host),
+      ),
     'rotate the root': () => this.#rotate(),
     'change the lock': () => this.#changeLock(),
-    'move the volume': (wanted?: Host) =>
-      this.#withNode(wanted, async ({ name, nodeId: Node }) => {
-        await this.ask(`volume move ${volume} ${name}`, ({ volumes }, signal) =>
-          volumes.startMove({ Volume: volume, Node, From: '' }, signal),
-        );
-      }),
-    'change the data path': async () => {
-      const [wireguard, port] = [this.world.dice.chance(0.5), this.world.dice.pick([4789, 4790])];
-      await this.ask(
-        `swarm update --data-path ${wireguard ? 'wireguard' : 'vxlan'} --data-path-port ${port}`,
-        (control) => control.changeNetwork({ wireguard, port, addressPools: [] }),
-      );
-    },
+    'move the volume': (wanted?: Host) => this.#move(wanted),
+    'change the data path': () => this.#changeDataPath(),
   } satisfies Record<string, (wanted?: Host) => Promise<unknown>>;
 
-  /** @returns whether a manager has answered. */
-  async readConfigs(): Promise<boolean> {
-    const expected = [...this.#acknowledged];
-    const found = await this.ask('config ls', ({ store }) =>
-      store.view((tx) => tx.list('config').map(({ spec }) => spec?.annotations?.name)),
-    );
-    const lost = found && expected.find((name) => !found.result.includes(name));
-    if (found) this.world.check('no acknowledged change is lost', lost && `${lost} is missing`);
-    return found !== undefined;
+  get #cluster(): Cluster | undefined {
+    return this.world.read((tx) => tx.list('cluster')[0]);
+  }
+
+  /** A good image has to arrive, and a broken one has to be rolled back. */
+  async #update(kind: 'web' | 'broken'): Promise<void> {
+    const { world } = this;
+    const [image, number] = [`${kind}:${world.nextNumber()}`, ++this.#webCommands];
+    if (!(await this.updateService(`update --image ${image}`, 'web', (spec) => setImage(spec, image)))) return;
+    const { COMPLETED, ROLLBACK_COMPLETED, ROLLBACK_PAUSED } = UpdateStatus_UpdateState;
+    const ends = kind === 'web' ? [COMPLETED] : [ROLLBACK_COMPLETED, ROLLBACK_PAUSED];
+    const wrong = (): Finding => {
+      const status = world.read((tx) => tx.findByName('service', 'web'))?.updateStatus;
+      return !ends.includes(status?.state ?? 0) && `the update to ${image} says "${status?.message}"`;
+    };
+    const hasTask = ({ nodeId }: Host): boolean | undefined =>
+      world.read((tx) => tx.tasksByNode(nodeId).some(({ serviceAnnotations }) => serviceAnnotations?.name === 'web'));
+    await this.expect(wrong, 90_000, (withinMs) => {
+      if (number !== this.#webCommands || world.hosts.every((host) => host.troubledMs(0, 'drained', 'left') > 0))
+        return conflict;
+      return needs(...world.hosts.filter(hasTask))(withinMs);
+    });
   }
 
   #pickWriter(): string {
     return this.world.dice.pick(['db', 'ledger', 'cache']) ?? '';
   }
 
-  #scale(name: string, count: number): Promise<{ result: unknown } | undefined> {
+  /** @returns undefined for any host. */
+  #pickHostOfWriter(): Host | undefined {
+    const [writer] = this.world.running(this.world.dice.pick(['ledger', 'ledger', 'db', 'none']));
+    return writer && this.world.hostOf(writer.kernel);
+  }
+
+  #scale(name: string, count: number): Outcome {
     return this.updateService(`scale ${count}`, name, ({ mode }) =>
       Object.assign(mode.value ?? {}, { replicas: BigInt(count) }),
     );
@@ -119,9 +134,12 @@ export class Commands extends User {
     return sleep(this.world.dice.span(100, 30_000));
   }
 
-  /** The first host stays a manager, so that the others can always find one. */
-  async #withNode(wanted: Host | undefined, command: (host: Host) => Promise<void>): Promise<void> {
-    const free = this.world.hosts.slice(1).filter((each) => !this.#busy.has(each));
+  async #withNode(
+    wanted: Host | undefined,
+    among: readonly Host[],
+    command: (host: Host) => Promise<void>,
+  ): Promise<void> {
+    const free = among.filter((each) => !this.#busy.has(each));
     const host = free.find((each) => each === wanted) ?? this.world.dice.pick(free);
     if (host === undefined) return;
     this.#busy.add(host);
@@ -129,37 +147,94 @@ export class Commands extends User {
     this.#busy.delete(host);
   }
 
+  async #move(wanted: Host | undefined): Promise<void> {
+    const { world } = this;
+    const copies = (): Host[] => world.hosts.filter(({ kernel }) => kernel.volumes.volumes.has(volume));
+    let [target, id]: [Host | undefined, string | undefined] = [undefined, undefined];
+    const excuse: Excuse = (withinMs) => {
+      const isMoving = this.#cluster?.volumeMoves.some(
+        (move) => move.to !== target?.nodeId && move.phase < VolumeMove_Phase.DONE,
+      );
+      return isMoving || target?.troubledMs(withinMs, 'drained') ? conflict : needs(target, ...copies())(withinMs);
+    };
+    await this.#withNode(wanted, world.hosts, async (host) => {
+      target = host;
+      const request: Request<string> = async ({ volumes }, { signal, sets }) => {
+        const begun = await volumes.startMove({ Volume: volume, Node: host.nodeId, From: '' }, signal);
+        if (begun !== '') sets('last move', begun);
+        return begun;
+      };
+      id = (await this.ask(`volume move ${volume} ${host.name}`, request, excuse))?.result;
+    });
+    const wrong = (): Finding => {
+      const move = this.#cluster?.volumeMoves.find((each) => each.id === id);
+      return move?.phase !== VolumeMove_Phase.DONE && `the move is in phase ${move?.phase}: ${move?.error}`;
+    };
+    if (id) await this.expect(wrong, 40_000, excuse);
+  }
+
+  async #changeDataPath(): Promise<void> {
+    const { world } = this;
+    const path = { wireguard: world.dice.chance(0.5), port: world.dice.pick([4789, 4790]) ?? 0 };
+    const request: Request<string> = (control, { sets }) => {
+      sets('data path', pathValue(path));
+      return control.changeNetwork({ ...path, addressPools: [] });
+    };
+    const outcome = await this.ask(`swarm update --data-path ${pathValue(path)}`, request, (withinMs) => {
+      const [cluster, nodes = []] = [this.#cluster, world.read((tx) => tx.list('node'))];
+      const isChanging = cluster && runningChange(cluster) && pathValue(cluster.dataPathChange?.to) !== pathValue(path);
+      const isAwaited = nodes.some(({ status }) => status?.state !== NodeStatus_State.READY);
+      return isChanging ? conflict : needs(...world.hosts)(withinMs) || (isAwaited && 'a node is not ready yet');
+    });
+    const wrong = (): Finding => {
+      const { id, phase = 0 } = this.#cluster?.dataPathChange ?? {};
+      const isDone = phase === DataPathChange_Phase.DONE || (id !== undefined && id !== outcome?.result);
+      return !isDone && `the change of the data path is in the phase ${DataPathChange_Phase[phase]}`;
+    };
+    if (outcome?.result) await this.expect(wrong, 40_000, needs(...world.hosts));
+  }
+
   async #changeRole(host: Host): Promise<void> {
-    const { dice } = this.world;
-    let isPromotion = this.world.read((tx) => tx.get('node', host.nodeId)?.spec?.desiredRole) !== NodeRole.MANAGER;
+    const { world } = this;
+    const { dice } = world;
+    // A demotion must leave a quorum, and a manager on its way in is no part of one yet.
+    const excuse: Excuse = (withinMs) =>
+      needs(host, ...world.managers())(withinMs) || (this.#busy.size > 1 && conflict);
+    let isPromotion = world.read((tx) => tx.get('node', host.nodeId)?.spec?.desiredRole) !== NodeRole.MANAGER;
     for (; ; isPromotion = !isPromotion) {
       const desiredRole = isPromotion ? NodeRole.MANAGER : NodeRole.WORKER;
-      if (!(await this.updateNode(isPromotion ? 'promote' : 'demote', host, { desiredRole }))) return;
+      if (!(await this.updateNode(isPromotion ? 'promote' : 'demote', host, { desiredRole }, excuse))) return;
       if (dice.chance(0.5)) break;
       await sleep(dice.chance(0.7) ? dice.between(0, 1_500) : dice.span(1, 30_000));
     }
-    if (isPromotion) await this.expect(() => !host.manager && `${host.name} is not a manager`, 90_000);
-    else await this.expect(() => hasManagerFiles(host) && `${host.name} has the files of a manager`, 30_000);
+    if (isPromotion) await this.expect(() => !host.manager && `${host.name} is not a manager`, 90_000, needs(host));
+    else
+      await this.expect(() => host.hasManagerFiles && `${host.name} has the files of a manager`, 30_000, needs(host));
+  }
+
+  #mayLeave({ nodeId, manager, kernel }: Host): boolean {
+    const isWorker = this.world.read((tx) => tx.get('node', nodeId)?.spec?.desiredRole) === NodeRole.WORKER;
+    const isTarget = this.#cluster?.volumeMoves.some(({ to }) => to === nodeId);
+    return isWorker && !isTarget && !manager && !kernel.volumes.volumes.has(volume);
   }
 
   async #leaveAndJoin(host: Host): Promise<void> {
     const { world } = this;
-    const isKept = world.read((tx) => tx.get('node', host.nodeId)?.spec?.desiredRole) !== NodeRole.WORKER;
-    const isTarget = world.read((tx) => tx.list('cluster')[0]?.volumeMoves.some(({ to }) => to === host.nodeId));
-    if (isKept || isTarget || host.manager || host.kernel.volumes.volumes.has(volume)) return;
-    using _left = host.trouble('user');
+    using _left = host.trouble('left');
     const role = world.dice.chance(0.3) ? 'manager' : 'worker';
+    const isInTheWay = (): Finding => {
+      const cluster = this.#cluster;
+      return (this.#isRotating || cluster?.rootCa?.rootRotation || (cluster && runningChange(cluster))) && conflict;
+    };
     // A join that has failed may still have made a manager. Its forced leave can cost the quorum, as in Docker.
     for (let hasJoined = false, mayVote = false; !hasJoined; mayVote = role === 'manager') {
       if (world.dice.chance(0.5) || mayVote) await this.#removeNodes(host);
       await this.#wait();
-      await this.insist(() =>
-        this.attempt(`${host.name} leaves`, () =>
-          host.call(async (node) => node.status().localNodeState === 'inactive' || (await node.leave(true))),
-        ),
-      );
+      const leave = (): Promise<unknown> =>
+        host.call(async (node) => node.status().localNodeState === 'inactive' || (await node.leave(true)));
+      await this.insist(() => this.attempt(`${host.name} leaves`, leave, needs(host)));
       await this.#removeNodes(host);
-      hasJoined = (await this.join(host, role)) !== undefined;
+      hasJoined = (await this.join(host, role, isInTheWay)) !== undefined;
     }
     // A failed attempt may have left a node behind.
     await this.#removeNodes(host, host.nodeId);
@@ -167,27 +242,29 @@ export class Commands extends User {
 
   /** Removes the nodes that the host has been, and those that never had a session. */
   async #removeNodes(host: Host, kept = ''): Promise<void> {
-    const isAlone = (): boolean => this.world.hosts.every((each) => each === host || each.troubledMs(0, 'user') === 0);
-    await this.insist(() =>
-      this.ask(`node rm --force ${host.name}`, (control) => {
-        for (const { id, description, spec, meta } of control.store.view((tx) => tx.list('node'))) {
-          if (id === kept || (description ? description.hostname !== host.name : !isAlone())) continue;
-          if (spec?.desiredRole === NodeRole.MANAGER)
-            control.updateNode(id, meta?.version?.index ?? 0n, { ...spec, desiredRole: NodeRole.WORKER });
-          control.removeNode(id, true);
-        }
-      }),
-    );
+    const { world } = this;
+    const isAlone = (): boolean => world.hosts.every((each) => each === host || each.troubledMs(0, 'left') === 0);
+    const request: Request<void> = (control, { sets }) => {
+      for (const { id, description, spec, meta } of control.store.view((tx) => tx.list('node'))) {
+        if (id === kept || (description ? description.hostname !== host.name : !isAlone())) continue;
+        sets(`node ${id}`, absent);
+        if (spec?.desiredRole === NodeRole.MANAGER)
+          control.updateNode(id, meta?.version?.index ?? 0n, { ...spec, desiredRole: NodeRole.WORKER });
+        control.removeNode(id, true);
+      }
+    };
+    await this.insist(() => this.ask(`node rm --force ${host.name}`, request));
   }
 
   /** Turns autolock off, or gives it a new key, with the steps of `api/routes/swarm.ts`. */
   async #changeLock(): Promise<void> {
     const autoLockManagers = this.world.dice.chance(0.8);
-    await this.ask(`swarm update --autolock=${autoLockManagers}`, async (control) => {
+    await this.ask(`swarm update --autolock=${autoLockManagers}`, async (control, { sets }) => {
       const { spec, meta } = control.cluster();
       const next = clone(ClusterSpecSchema, spec as ClusterSpec);
       next.encryptionConfig = create(EncryptionConfigSchema, { autoLockManagers });
       const rotation = { workerToken: false, managerToken: false, unlockKey: true };
+      sets('autolock', String(autoLockManagers));
       await control.updateCluster(meta?.version?.index ?? 0n, next, rotation);
       const key = control.unlockKey();
       if (key === '') return;
@@ -198,20 +275,21 @@ export class Commands extends User {
   }
 
   async #rotate(): Promise<void> {
+    const { world } = this;
     if (this.#isRotating) return;
     this.#isRotating = true;
-    const isRotating = () => this.world.read((tx) => tx.list('cluster')[0]?.rootCa?.rootRotation);
-    const rotate = () =>
-      this.ask('swarm ca --rotate', (control) => {
+    const rotate = (): Outcome =>
+      this.ask('swarm ca --rotate', (control, { sets }) => {
         const { spec, meta } = control.cluster();
         const next = clone(ClusterSpecSchema, spec as ClusterSpec);
         next.caConfig ??= create(CAConfigSchema);
-        next.caConfig.forceRotate++;
+        sets('rotation', String(++next.caConfig.forceRotate));
         const unchanged = { workerToken: false, managerToken: false, unlockKey: false };
         return control.updateCluster(meta?.version?.index ?? 0n, next, unchanged);
       });
-    while ((await rotate()) && this.world.dice.chance(0.5)) await sleep(this.world.dice.span(5, 10_000));
-    await this.expect(() => isRotating() && 'the root is still being rotated', 20_000);
+    while ((await rotate()) && world.dice.chance(0.5)) await sleep(world.dice.span(5, 10_000));
+    const wrong = (): Finding => this.#cluster?.rootCa?.rootRotation && 'the root is still being rotated';
+    await this.expect(wrong, 20_000, needs(...world.hosts));
     this.#isRotating = false;
   }
 }

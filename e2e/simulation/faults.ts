@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Host, TroubleKind } from './host.ts';
 import type { Damage, Machine } from './platform/machine.ts';
-import { User } from './user.ts';
+import { currentProcess } from './platform/process.ts';
+import { needs, User } from './user.ts';
 import type { World } from './world.ts';
 
 type Fault = (world: World, host: Host, note: (text: string) => void, ms: number) => Promise<void> | void;
@@ -33,13 +34,13 @@ const damaging =
     const effect = `loses ${Math.round(damage.loss * 100)} % and delays by up to ${damage.delayMs} ms`;
     note(`${effect} ${direction} ${other?.name ?? 'all'} for ${seconds(ms)}`);
     network.damages.add(damage);
-    await during([host, other ?? host], 'network', ms);
+    await (other ? during([host, other], 'wire', ms) : during([host], 'network', ms));
     network.damages.delete(damage);
   };
 
-function restart(world: World, host: Host, note: (text: string) => void): void {
-  const [isRestart, downMs] = [world.dice.chance(0.8), world.dice.span(300, 40_000)];
-  note(`${host.name} ${isRestart ? 'restarts' : 'stops'}, and takes ${seconds(downMs)} to start`);
+function restart(world: World, host: Host, downMs: number): void {
+  const isRestart = world.dice.chance(0.8);
+  world.history.note(`${host.name} ${isRestart ? 'restarts' : 'stops'}, and takes ${seconds(downMs)} to start`);
   host.stop({ isRestart, downMs });
 }
 
@@ -84,7 +85,25 @@ export const faults = {
     host.disk.isFull = false;
   },
 
-  restart: (world, host) => restart(world, host, (text) => world.history.note(text)),
+  /** The leader loses its wires when it gets a command, and its power when it answers. */
+  async 'cut off at a command'(world, _host, _note, offMs) {
+    const { leader: host, network } = world;
+    if (host === undefined) return;
+    using troubles = new DisposableStack();
+    const damage = { loss: 1, delayMs: 0, affects: (...ends: Machine[]) => ends.includes(host.machine) };
+    await new User(world).createConfig(() => {
+      if (currentProcess().machine !== host.machine || network.damages.has(damage)) return;
+      world.history.note(`${host.name} is cut off, and will lose its power for ${seconds(offMs)}`);
+      troubles.use(host.trouble('network'));
+      network.damages.add(damage);
+    });
+    if (!network.damages.delete(damage)) return;
+    troubles.dispose();
+    host.cutPower(offMs);
+    await during([host], 'host', offMs);
+  },
+
+  restart: (world, host, _, downMs) => restart(world, host, downMs),
 
   async 'crash loop'(world, host, note) {
     const { dice } = world;
@@ -99,7 +118,7 @@ export const faults = {
   },
 
   upgrade(world) {
-    for (const host of world.hosts) restart(world, host, (text) => world.history.note(text));
+    for (const host of world.hosts) restart(world, host, world.dice.span(300, 40_000));
   },
 
   async pause(world, host, note, ms) {
@@ -135,9 +154,8 @@ export const faults = {
     if (downMs > 0) host.cutPower(downMs);
     else if (world.dice.chance(0.6)) {
       const change = { advertiseAddress: 'eth0', dataPathAddress: '', managerAddress: '' };
-      void new User(world).attempt(`${host.name} is told its address`, () =>
-        host.call((node) => node.changeAddress(change)),
-      );
+      const tell = (): Promise<unknown> => host.call((node) => node.changeAddress(change));
+      void new User(world).attempt(`${host.name} is told its address`, tell, needs(host));
     }
     // Otherwise the daemon notices within ten seconds.
     await during([host], 'host', downMs + 10_000);

@@ -1,4 +1,5 @@
 /** A machine with its kernel and its daemon, which it starts again as systemd does. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText } from '../../packages/skein/src/base/index.ts';
 import { Manager } from '../../packages/skein/src/swarm/manager/index.ts';
@@ -14,9 +15,11 @@ import type { Scheduler } from './platform/scheduler.ts';
 
 /**
  * `away`: the daemon is dead, paused or starting. `restart`: the same, but announced. `host`: the machine is off, or has a new
- * address. `user`: the node is drained or leaves.
+ * address. `network`: all of its wires are damaged. `wire`: only the one to another host is. `left`: the node leaves, or is removed.
  */
-export type TroubleKind = 'away' | 'restart' | 'host' | 'network' | 'slow' | 'disk' | 'clock' | 'user';
+const faultKinds = ['away', 'restart', 'host', 'network', 'wire', 'slow', 'disk', 'left'] as const;
+/** A host with a wrong clock or a drained node still has to do its work. */
+export type TroubleKind = (typeof faultKinds)[number] | 'clock' | 'drained';
 
 interface Trouble {
   readonly kind: TroubleKind;
@@ -32,6 +35,7 @@ interface Surroundings {
   readonly showsDebug: boolean;
   readonly observers: readonly Observer[];
   newNodeVolumes(): NodeVolumes;
+  daemonStarted(): void;
   managerStarted(host: Host, manager: Manager): void;
 }
 
@@ -91,6 +95,14 @@ export class Host {
     return this.#troubles
       .filter(({ kind, until }) => until >= now - withinMs && (kinds.length === 0 || kinds.includes(kind)))
       .reduce((sum, { from, until }) => sum + Math.min(until, now) - from + 1, 0);
+  }
+
+  hasFault(withinMs: number): boolean {
+    return this.troubledMs(withinMs, ...faultKinds) > 0;
+  }
+
+  get hasManagerFiles(): boolean {
+    return ['manager', 'keys.json'].some((name) => existsSync(join(this.disk.directory, 'swarm', name)));
   }
 
   /** Runs `work` in the daemon. @throws Error if there is none, or if it dies meanwhile. */
@@ -170,6 +182,7 @@ export class Host {
 
   #started(daemon: Daemon): void {
     this.daemon = daemon;
+    this.#world.daemonStarted();
     this.#absence?.[Symbol.dispose]();
     this.#absence = undefined;
     let known: Manager | undefined;

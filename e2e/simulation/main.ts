@@ -4,11 +4,13 @@ import { parseArgs } from 'node:util';
 import { refuse } from '../../scripts/test/command.ts';
 import { revert } from './old-faults.ts';
 import type { Plan } from './scenario.ts';
+import { Verdicts } from './verdicts.ts';
 
 const options = {
   seed: { type: 'string', multiple: true },
   minutes: { type: 'string' },
   stories: { type: 'boolean' },
+  story: { type: 'string' },
   revert: { type: 'string' },
   verbose: { type: 'boolean' },
   debug: { type: 'boolean' },
@@ -26,7 +28,14 @@ const { reportOf, runSeed, textOf } = await import('./run.ts');
 const { stories } = await import('./stories.ts');
 
 function* wanted(): Generator<{ name: string; seed: number; plan?: Plan }> {
-  if (values.stories) for (const [name, plan] of Object.entries(stories)) yield { name, seed: 1, plan };
+  const names = values.story === undefined ? Object.keys(stories) : [values.story];
+  if (values.stories || values.story !== undefined)
+    for (const name of names)
+      yield {
+        name,
+        seed: 1,
+        plan: stories[name] ?? refuse(`--story is "${name}": use one of ${Object.keys(stories).join(', ')}`),
+      };
   else for (const seed of seeds) yield { name: `seed ${seed}`, seed };
   const end = Number(values.minutes ?? 0) * 60_000;
   for (let seed = Math.max(...seeds) + 1; performance.now() < end; seed++) yield { name: `seed ${seed}`, seed };
@@ -34,16 +43,15 @@ function* wanted(): Generator<{ name: string; seed: number; plan?: Plan }> {
 
 // A search that crashes can be repeated, too.
 if (values.minutes !== undefined) console.log(`the search begins with seed ${seeds[0]}`);
-const counts = new Map<string, number>();
-let [runs, failures, simulatedMs] = [0, 0, 0];
+const [counts, verdicts] = [new Map<string, number>(), new Verdicts()];
+let [runs, failures, longestRestMs] = [0, 0, 0];
 for (const { name, seed, plan } of wanted()) {
   const result = await runSeed(seed, { ...plan, showsDebug: values.debug });
   const { failure, digest } = result;
-  [runs, failures, simulatedMs] = [
-    runs + 1,
-    failures + Number(failure !== undefined),
-    simulatedMs + result.simulatedMs,
-  ];
+  runs++;
+  failures += Number(failure !== undefined);
+  longestRestMs = Math.max(longestRestMs, result.longestRestMs);
+  verdicts.add(result.verdicts);
   for (const [what, count] of result.counts) counts.set(what, (counts.get(what) ?? 0) + count);
   if (values.verbose || values.debug) console.log(textOf(result.lines));
   else if (failure && !values['keep-going']) console.log(reportOf(result));
@@ -52,10 +60,12 @@ for (const { name, seed, plan } of wanted()) {
   if (failure && !values['keep-going']) break;
 }
 
-if (values.minutes !== undefined) {
-  for (const [what, count] of [...counts].sort()) console.log(`${count}\t${what}`);
-  const { user, system } = process.cpuUsage();
-  const [hours, speed] = [(simulatedMs / 3_600_000).toFixed(1), Math.round((simulatedMs * 1000) / (user + system))];
-  console.log(`${runs} runs, ${failures} failed, ${hours} simulated hours, ${speed} times the processor time`);
+const isSearch = values.minutes !== undefined;
+// A search that has ended early has a better reason to fail.
+const complaints = isSearch && failures === 0 ? verdicts.complaints() : [];
+if (isSearch) {
+  for (const [what, count] of [...counts].sort()) console.log(`${String(count).padStart(8)}  ${what}`);
+  console.log([...verdicts.lines(), ...complaints].join('\n'));
+  console.log(`${runs} runs, ${failures} failed; coming to rest took up to ${Math.round(longestRestMs / 1000)} s`);
 }
-process.exitCode = failures > 0 ? 1 : 0;
+process.exitCode = failures + complaints.length > 0 ? 1 : 0;

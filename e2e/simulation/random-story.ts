@@ -5,16 +5,37 @@ import type { Commands } from './commands.ts';
 import { faults, inject } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
+import { needs } from './user.ts';
 import type { World } from './world.ts';
 
 type Fault = keyof typeof faults;
 type Command = keyof Commands['all'];
 
+const styles = ['calm', 'bursts', 'storm', 'short faults', 'bursts', 'roles', 'storm', 'bursts'] as const;
+type Style = (typeof styles)[number];
+
 const troubleMs = 180_000;
 /** These have several steps on one node, and a fault can come between any two. */
 const ofOneNode: readonly Command[] = ['change a role', 'move the volume'];
+const ofTasks: readonly Command[] = ['update', 'update', 'drain', 'restart the database'];
+/** The swarm works on these for some time after their answer. */
+const withWork: readonly Command[] = [
+  'scale',
+  'drain',
+  'move the volume',
+  'change the data path',
+  'rotate the root',
+  'change the lock',
+];
+/** With their longest time. No node loses its tasks through them, and no leader its place through the last two. */
+const shortFaults: readonly [Fault, number][] = [
+  ['kill', 6_000],
+  ['restart', 6_000],
+  ['pause', 3_000],
+  ['partition', 1_500],
+];
 const ofLostDaemons: readonly Fault[] = ['kill', 'restart', 'crash loop', 'crash at a commit', 'full disk'];
-const ofLostHosts: readonly Fault[] = ['power cut', 'watchdog', 'new address', 'partition'];
+const ofLostHosts: readonly Fault[] = ['power cut', 'watchdog', 'new address', 'partition', 'cut off at a command'];
 
 /** A run that has everything has no time for anything. So each takes only some of the faults and commands. */
 function someOf<T extends object>({ dice }: World, all: T): (keyof T & string)[] {
@@ -54,11 +75,11 @@ async function storm(world: World, user: Commands, kinds: Fault[], commands: Com
 }
 
 /** A few faults and commands meet on one host. The check follows at once, because a later restart would repair most damage. */
-async function burst(world: World, user: Commands, kinds: Fault[][], commands: Command[][]): Promise<void> {
+async function burst(world: World, user: Commands, kinds: Fault[][], commands: (readonly Command[])[]): Promise<void> {
   const { dice, hosts } = world;
-  const writer = dice.pick(world.running().filter(({ volumes }) => volumes.length > 0));
+  const writer = dice.pick(world.running().filter(({ service }) => ['db', 'cache', 'ledger'].includes(service)));
   const host = writer && dice.chance(0.5) ? world.hostOf(writer.kernel) : dice.pick(hosts.slice(1));
-  const begin = <T>(groups: T[][], act: (name: T) => Promise<unknown>): Promise<unknown>[] =>
+  const begin = <T>(groups: (readonly T[])[], act: (name: T) => Promise<unknown>): Promise<unknown>[] =>
     groups
       .flatMap((names) => (dice.chance(0.6) && dice.pick(names)) || [])
       .map((name) => sleep(dice.between(0, 2_000)).then(() => act(name)));
@@ -71,18 +92,51 @@ async function burst(world: World, user: Commands, kinds: Fault[][], commands: C
 async function interruptedChange(world: World, user: Commands, host: Host): Promise<void> {
   const { dice } = world;
   const [what, desiredRole] = host.manager ? ['demote', NodeRole.WORKER] : ['promote', NodeRole.MANAGER];
-  const given = user.updateNode(what, host, { desiredRole });
+  const given = user.updateNode(what, host, { desiredRole }, needs(...world.managers(), host));
   await inject(world, dice.chance(0.6) ? 'disk fills at a write' : 'crash at a commit', host, dice.span(100, 3_000));
   await comeToRest(world, [given]);
 }
 
-export async function randomStory(world: World, user: Commands): Promise<void> {
+/** Each command once, and each has to succeed. */
+async function calm(world: World, user: Commands): Promise<void> {
+  const names = Object.keys(user.all) as Command[];
+  // The rules for removed and demoted nodes need these orders.
+  const last: Command[] = ['change a role', 'change the lock', 'leave and join', 'update'];
+  while (names.length + last.length > 0) {
+    const [name = last.shift()] = names.splice(world.dice.between(0, names.length - 1), 1);
+    if (name) await comeToRest(world, [give(world, user, name)]);
+  }
+}
+
+/** A short fault meets the work of a command, and another command is given meanwhile. Both have to succeed. */
+async function shortFault(world: World, user: Commands): Promise<void> {
+  const { dice } = world;
+  const given = [give(world, user, dice.pick(dice.chance(0.5) ? ['update'] : withWork) ?? 'update')];
+  await sleep(dice.span(100, 10_000));
+  // Nobody can say what has become of a command whose daemon dies.
+  while (user.open > 0) await sleep(1);
+  const [name = 'kill', longestMs = 0] = dice.pick(shortFaults) ?? [];
+  const fault = inject(world, name, undefined, dice.between(300, longestMs));
+  await sleep(dice.span(10, 2_000));
+  given.push(give(world, user, dice.pick(['write', 'restart the database', 'create again'] as const) ?? 'write'));
+  await fault;
+  await comeToRest(world, given);
+}
+
+/** Most runs are short of changes that a fault could lose. */
+async function keepWriting(world: World, user: Commands, end: number): Promise<void> {
+  while (world.now < end) {
+    await give(world, user, 'write');
+    await sleep(world.dice.between(0, 15_000));
+  }
+}
+
+async function underFaults(world: World, user: Commands, style: Style): Promise<void> {
   const { dice } = world;
   const host = dice.pick(world.hosts.slice(1));
   // These have deadlines, which faults would excuse.
   for (let left = dice.between(0, 8); left > 0; left--)
     await give(world, user, dice.chance(0.8) ? 'change a role' : 'rotate the root', host);
-  // A single short fault excuses little.
   for (let left = dice.between(0, 3); left > 0; left--) {
     await inject(world, dice.pick(['kill', 'crash loop'] as const) ?? 'kill', undefined, dice.span(500, 8_000));
     await comeToRest(world);
@@ -91,10 +145,23 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
   // With WireGuard, a node cannot change its address.
   const possible = (names: readonly Fault[]): Fault[] =>
     names.filter((name) => name !== 'new address' || !commands.includes('change the data path'));
-  const kinds = possible(dice.chance(0.15) ? [] : someOf(world, faults));
-  const style = dice.pick(['storm', 'roles', 'bursts', 'bursts']);
-  if (style === 'storm') return storm(world, user, kinds, commands);
-  for (const end = world.now + troubleMs; world.now < end; )
+  const [kinds, end] = [possible(someOf(world, faults)), world.now + troubleMs];
+  const writing = keepWriting(world, user, end);
+  if (style === 'storm') await storm(world, user, kinds, commands);
+  while (style !== 'storm' && world.now < end)
     if (style === 'roles' && host) await interruptedChange(world, user, host);
-    else await burst(world, user, [ofLostDaemons, ofLostHosts, kinds].map(possible), [commands, [...ofOneNode]]);
+    else await burst(world, user, [ofLostDaemons, ofLostHosts, kinds].map(possible), [commands, ofOneNode, ofTasks]);
+  await writing;
+}
+
+/** The seed chooses the style in turn, so that a short search has them all. */
+export async function randomStory(world: World, user: Commands): Promise<void> {
+  const style = styles[world.seed % styles.length] ?? 'calm';
+  world.count(`style: ${style}`);
+  world.history.note(`the style is "${style}"`);
+  if (style !== 'calm' && style !== 'short faults') return underFaults(world, user, style);
+  world.isGentle = true;
+  if (style === 'calm') await calm(world, user);
+  else for (const end = world.now + troubleMs; world.now < end; ) await shortFault(world, user);
+  world.isGentle = false;
 }

@@ -9,14 +9,16 @@ import { openSockets } from './platform/sockets.ts';
 import { releaseSignals } from './platform/time.ts';
 import { parsedChains } from './platform/tls.ts';
 import type { Plan } from './scenario.ts';
+import type { Verdicts } from './verdicts.ts';
 
 const [{ World }, { play }] = await Promise.all([import('./world.ts'), import('./scenario.ts')]);
 
 export interface Result {
   readonly failure: { readonly rule: string; readonly text: string } | undefined;
-  readonly simulatedMs: number;
   readonly digest: string;
   readonly counts: ReadonlyMap<string, number>;
+  readonly verdicts: Verdicts;
+  readonly longestRestMs: number;
   readonly lines: readonly Line[];
 }
 
@@ -34,7 +36,7 @@ export async function runSeed(
   const world = new World(seed, directory.path, showsDebug);
   const crash = (error: unknown): void => {
     const text = `${running.process?.machine.name}: ${error instanceof Error ? error.stack : error}`;
-    if (!running.process?.isDead) world.check('no error ends a daemon', text);
+    if (!running.process?.isDead) world.judge('errors', text);
   };
   process.on('uncaughtException', crash).on('unhandledRejection', crash);
   let isOver = false;
@@ -44,8 +46,8 @@ export async function runSeed(
       isOver = true;
     });
   await world.scheduler.run(() => isOver || world.failure !== undefined, crash);
-  const { failure, now: simulatedMs, counts, history } = world;
-  const result = { failure, simulatedMs, counts, digest: history.digest, lines: [...history.lines] };
+  const { failure, now: simulatedMs, counts, verdicts, longestRestMs, history } = world;
+  const result = { failure, counts, verdicts, longestRestMs, digest: history.digest, lines: [...history.lines] };
 
   for (const machine of world.network.machines) machine.cutPower();
   // Node keeps each open stream of HTTP/2, and through it the whole run. What the daemons do next happens in a dead process.

@@ -6,26 +6,33 @@ import { application } from './application.ts';
 import { Commands } from './commands.ts';
 import { randomStory } from './random-story.ts';
 import { restoreBackup } from './restore.ts';
-import { comeToRest, firstDifference, restRule, settleMs } from './rules/at-rest.ts';
+import { comeToRest, patienceMs } from './rules/at-rest.ts';
 import { autolock } from './rules/autolock.ts';
+import { present } from './rules/changes.ts';
+import { failover } from './rules/failover.ts';
+import { grace, releasedTasks } from './rules/grace.ts';
 import { formerNames } from './rules/peers.ts';
 import { reach } from './rules/reach.ts';
-import { addresses, keys, schedules } from './rules/store.ts';
-import { failover, grace, pluginVolumes, updates, volumes } from './rules/tasks.ts';
+import { dueRuns, repeatedRuns } from './rules/schedules.ts';
+import { addresses, keys } from './rules/store.ts';
+import { updates } from './rules/updates.ts';
+import { pluginVolumes, volumes } from './rules/volumes.ts';
 import { initRequest } from './user.ts';
 import type { World } from './world.ts';
 
 const rules = [
-  addresses,
-  schedules,
-  keys,
+  releasedTasks,
   grace,
   failover,
   updates,
-  volumes,
-  pluginVolumes,
   reach,
   formerNames,
+  addresses,
+  volumes,
+  pluginVolumes,
+  dueRuns,
+  repeatedRuns,
+  keys,
   autolock,
 ];
 
@@ -35,21 +42,16 @@ async function formSwarm(world: World, user: Commands, plan: Plan): Promise<void
   const managers = plan.managers ?? dice.pick([1, 3]) ?? 1;
   world.history.note(`${world.hosts.length} hosts, ${managers} of them managers`);
   await sleep(1_000);
-  const steps = [
-    () => user.attempt('swarm init', async () => first?.call((node) => node.init(initRequest))),
-    ...others.map((host, index) => () => user.join(host, index + 1 < managers ? 'manager' : 'worker')),
-    () =>
-      user.ask('network create net', (control) =>
-        control.createNetwork(
-          create(NetworkSpecSchema, { annotations: { name: 'net' }, driverConfig: { name: 'overlay' } }),
-        ),
-      ),
-    ...application(dice.chance(0.5)).map(
-      (spec) => () => user.ask(`service create ${spec.annotations?.name}`, (control) => control.createService(spec)),
-    ),
-  ];
-  for (const step of steps) world.check('a swarm forms', !(await step()) && 'a command has failed');
-  world.check('a swarm forms', await world.until(() => firstDifference(world), 60_000));
+  await user.attempt('swarm init', async () => first?.call((node) => node.init(initRequest)));
+  for (const [index, host] of others.entries()) await user.join(host, index + 1 < managers ? 'manager' : 'worker');
+  await user.ask('network create net', (control, { sets }) => {
+    sets('network net', present);
+    control.createNetwork(
+      create(NetworkSpecSchema, { annotations: { name: 'net' }, driverConfig: { name: 'overlay' } }),
+    );
+  });
+  for (const spec of application(dice.chance(0.5))) await user.createService(spec);
+  await comeToRest(world);
 }
 
 export interface Plan {
@@ -80,11 +82,12 @@ export async function play(world: World, plan: Plan): Promise<void> {
   await formSwarm(world, user, plan);
   await (plan.story ?? randomStory)(world, user);
   await comeToRest(world);
-  if (plan.story === undefined && world.dice.chance(0.25)) {
-    const limit = setTimeout(() => world.check(restRule, 'the restore does not end'), 2 * settleMs);
+  if (plan.story === undefined && world.seed % 3 === 0) {
+    const limit = setTimeout(() => world.judge('restore', 'the restore does not end'), 2 * patienceMs);
     await restoreBackup(world, user, () => changeServices(world, user));
     clearTimeout(limit);
     await comeToRest(world);
   }
-  world.check(restRule, !(await user.readConfigs()) && 'no manager answers');
+  await user.insist(() => user.read());
+  world.changes.end();
 }

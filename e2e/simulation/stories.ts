@@ -88,6 +88,21 @@ export const stories: Record<string, Plan> = {
     },
   },
 
+  'restart-of-a-manager-with-a-new-address': {
+    hosts: 4,
+    managers: 3,
+    async story(world) {
+      const host = world.hosts[2] as Host;
+      {
+        using _moved = host.trouble('host');
+        host.machine.address = '192.168.3.2';
+        await sleep(15_000);
+      }
+      await sleep(40_000);
+      host.kill(5_000);
+    },
+  },
+
   'leader-dies-after-a-promotion': {
     hosts: 2,
     managers: 1,
@@ -129,7 +144,7 @@ export const stories: Record<string, Plan> = {
     managers: 1,
     async story(world, user) {
       const host = lastHost(world);
-      using _drained = host.trouble('user');
+      using _drained = host.trouble('drained');
       host.disk.isFull = true;
       await user.updateNode('drain', host, { availability: NodeSpec_Availability.DRAIN });
       await sleep(10_000);

@@ -1,20 +1,33 @@
 /** A user's way to the swarm. A command that fails may still have had its effect. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { clone } from '@bufbuild/protobuf';
+import { clone, create } from '@bufbuild/protobuf';
 import { errorText, SkeinError } from '../../packages/skein/src/base/index.ts';
 import {
+  ConfigSpecSchema,
   type NodeSpec,
+  NodeSpec_Availability,
   NodeSpecSchema,
   type ServiceSpec,
   ServiceSpecSchema,
 } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { NotLeader } from '../../packages/skein/src/swarm/manager/index.ts';
 import type { Control } from '../../packages/skein/src/swarm/manager/types.ts';
 import type { SwarmNode } from '../../packages/skein/src/swarm/node/types.ts';
 import type { Host } from './host.ts';
+import { absent, type Change, nodeValue, present, rolledBackValue, serviceValue } from './rules/changes.ts';
+import type { Finding } from './verdicts.ts';
 import type { World } from './world.ts';
 
-export type Request<T> = (control: Control, signal: AbortSignal) => T | Promise<T>;
+export interface Call {
+  readonly signal: AbortSignal;
+  /** Says which values of a setting fulfil the command. */
+  sets(setting: string, ...values: string[]): void;
+}
+export type Request<T> = (control: Control, call: Call) => T | Promise<T>;
+export type Outcome<T = unknown> = Promise<{ result: T } | undefined>;
+/** Says why a command may fail. @param withinMs the time of the command, and shortly before it. */
+export type Excuse = (withinMs: number) => Finding;
 
 const place = {
   listenAddress: '0.0.0.0:2377',
@@ -28,100 +41,189 @@ export const initRequest = {
   ...{ defaultAddressPool: [], subnetSize: 0, spec: undefined },
 };
 
-/** The steps of `api/leader.ts` on one manager. */
-async function answer<T>(node: SwarmNode, request: Request<T>): Promise<T> {
-  const [group, signal] = [node.managerGroup(), AbortSignal.timeout(60_000)];
-  if (group === undefined) throw new NotLeader();
-  await group.current(signal);
-  if (node.managerGroup() !== group) throw new NotLeader();
-  const since = group.losses;
-  const result = await request(node.control(), signal);
-  await group.settled(since);
-  return result;
-}
+/** A command waits this long for a leader. The keeper lets it wait for a daemon, too. */
+const patienceMs = 20_000;
+/** After a fault, connections and sessions have to be opened again. */
+const recoveryMs = 10_000;
+
+export const needs =
+  (...hosts: (Host | undefined)[]): Excuse =>
+  (withinMs) =>
+    hosts.some((host) => host?.hasFault(withinMs)) && 'a host that it needs has a fault';
 
 export class User {
   readonly world: World;
+  /** The commands that have no answer yet. */
+  open = 0;
 
   constructor(world: World) {
     this.world = world;
   }
 
   /** Notes a command and its outcome. @returns undefined if it has failed. */
-  async attempt<T>(what: string, command: () => Promise<T>): Promise<{ result: T } | undefined> {
-    const { history } = this.world;
-    history.note(`$ ${what}`);
+  async attempt<T>(what: string, command: () => Promise<T>, excuse?: Excuse): Outcome<T> {
+    const { world } = this;
+    const begunAt = world.now;
+    const excuseNow = (): Finding => !world.isGentle && excuse?.(world.now - begunAt + recoveryMs);
+    const excuseBefore = excuseNow();
+    world.history.note(`$ ${what}`);
+    this.open++;
     try {
-      return { result: await command() };
+      const result = await command();
+      world.judge('commands', false, excuseBefore || excuseNow());
+      return { result };
     } catch (error) {
+      world.history.note(`  failed: ${what}: ${errorText(error)}`);
       const isDefect = error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError;
-      this.world.check('commands fail with a reason', isDefect && `${what}: ${error.stack}`);
-      history.note(`  failed: ${what}: ${errorText(error)}`);
+      if (isDefect) world.judge('commands', `${what}: ${error.stack}`);
+      else world.judge('commands', `${what}: ${errorText(error)}`, excuseBefore || excuseNow());
       return undefined;
+    } finally {
+      this.open--;
     }
   }
 
   /** Asks the managers in turn, until one does not refer to the leader. */
-  ask<T>(what: string, request: Request<T>): Promise<{ result: T } | undefined> {
-    return this.attempt(what, async () => {
-      const { dice, hosts } = this.world;
-      const first = dice.between(0, hosts.length - 1);
-      for (const host of [...hosts.slice(first), ...hosts.slice(0, first)].filter(({ manager }) => manager)) {
-        try {
-          return await host.call((node) => answer(node, request));
-        } catch (error) {
-          if (!(error instanceof NotLeader)) throw error;
+  ask<T>(what: string, request: Request<T>, excuse?: Excuse): Outcome<T> {
+    const { world } = this;
+    let asked: Host | undefined;
+    const command = async (): Promise<T> => {
+      for (const end = world.now + patienceMs; world.now < end; await sleep(200)) {
+        const first = world.dice.between(0, world.hosts.length - 1);
+        for (asked of [...world.hosts.slice(first), ...world.hosts.slice(0, first)].filter(({ manager }) => manager)) {
+          const changes: Change[] = [];
+          try {
+            const result = await asked.call((node) => this.#answer(node, request, changes));
+            for (const change of changes) change.acknowledgedAt = world.now;
+            return result;
+          } catch (error) {
+            if (!(error instanceof NotLeader) && !(asked.daemon === undefined && changes.length === 0)) throw error;
+          }
         }
       }
       throw new SkeinError('Unavailable', 'no manager leads');
+    };
+    return this.attempt(what, command, (withinMs) => {
+      if (world.lacksQuorum(withinMs)) return 'half of the managers have a fault';
+      return needs(asked, world.leader)(withinMs) || excuse?.(withinMs);
     });
   }
 
+  /** The steps of `api/leader.ts` on one manager. */
+  async #answer<T>(node: SwarmNode, request: Request<T>, changes: Change[]): Promise<T> {
+    const [group, signal, begunAt] = [node.managerGroup(), AbortSignal.timeout(60_000), this.world.now];
+    if (group === undefined) throw new NotLeader();
+    const failure = await group.current(signal).catch((error: unknown) => ({ error }));
+    if (node.managerGroup() !== group) throw new NotLeader();
+    if (failure) throw failure.error;
+    const [since, control] = [group.losses, node.control()];
+    control.store.view((tx) => this.world.changes.judge(tx, begunAt));
+    const sets: Call['sets'] = (setting, ...values) => void changes.push(this.world.changes.ask(setting, values));
+    const result = await request(control, { signal, sets });
+    await group.settled(since);
+    return result;
+  }
+
   /** Repeats a command until it works. The run's own limit ends the wait. */
-  async insist<T>(command: () => Promise<{ result: T } | undefined>): Promise<T> {
+  async insist<T>(command: () => Outcome<T>): Promise<T> {
     for (; ; await sleep(5_000)) {
       const outcome = await command();
       if (outcome) return outcome.result;
     }
   }
 
-  updateService(
+  /** Each manager that answers has to show all acknowledged changes. */
+  read(): Outcome {
+    return this.ask('ls', () => {});
+  }
+
+  /** @param before runs on each manager that gets the command. */
+  createConfig(before?: () => void): Outcome {
+    const name = `config${this.world.nextNumber()}`;
+    return this.ask(`config create ${name}`, (control, { sets }) => {
+      before?.();
+      sets(`config ${name}`, present);
+      return control.createConfig(create(ConfigSpecSchema, { annotations: { name }, data: Buffer.from(name) }));
+    });
+  }
+
+  /** Like the next two, it does nothing if another command has made it pointless. */
+  createService(spec: ServiceSpec): Outcome {
+    const name = spec.annotations?.name ?? '';
+    return this.ask(`service create ${name}`, (control, { sets }) => {
+      if (control.store.view((tx) => tx.findByName('service', name))) return;
+      sets(`service ${name}`, serviceValue(spec));
+      control.createService(spec);
+    });
+  }
+
+  removeService(name: string): Outcome {
+    return this.ask(`service rm ${name}`, (control, { sets }) => {
+      const service = control.store.view((tx) => tx.findByName('service', name));
+      if (service === undefined) return;
+      sets(`service ${name}`, absent);
+      control.removeService(service.id);
+    });
+  }
+
+  /** @param change undefined for a rollback. */
+  updateService(what: string, name: string, change?: (spec: ServiceSpec) => void): Outcome {
+    return this.ask(`service ${what} ${name}`, (control, { sets }) => {
+      const { id = '', meta, spec, previousSpec } = control.store.view((tx) => tx.findByName('service', name)) ?? {};
+      const base = change ? spec : previousSpec;
+      if (base === undefined) return;
+      const next = clone(ServiceSpecSchema, base);
+      change?.(next);
+      sets(`service ${name}`, serviceValue(next), rolledBackValue(spec));
+      const rollback = change ? 'none' : 'previous';
+      control.updateService(id, meta?.version?.index ?? 0n, change ? next : (spec as ServiceSpec), { rollback });
+    });
+  }
+
+  updateNode(
     what: string,
-    name: string,
-    change: (spec: ServiceSpec) => void,
-    rollback: 'none' | 'previous' = 'none',
-  ) {
-    return this.ask(`service ${what} ${name}`, (control) => {
-      const { id, meta, spec } = control.findService(name);
-      const next = clone(ServiceSpecSchema, spec as ServiceSpec);
-      change(next);
-      return control.updateService(id, meta?.version?.index ?? 0n, next, { rollback });
-    });
-  }
-
-  updateNode(what: string, host: Host, change: Partial<Pick<NodeSpec, 'availability' | 'desiredRole'>>) {
+    host: Host,
+    change: Partial<Pick<NodeSpec, 'availability' | 'desiredRole'>>,
+    excuse?: Excuse,
+  ): Outcome {
     const { nodeId } = host;
-    return this.ask(`node ${what} ${host.name}`, (control) => {
+    const request: Request<unknown> = (control, { sets }) => {
       const { id, meta, spec } = control.findNode(nodeId);
-      return control.updateNode(id, meta?.version?.index ?? 0n, {
-        ...clone(NodeSpecSchema, spec as NodeSpec),
-        ...change,
-      });
-    });
+      const next = { ...clone(NodeSpecSchema, spec as NodeSpec), ...change };
+      sets(`node ${id}`, nodeValue(next));
+      return control.updateNode(id, meta?.version?.index ?? 0n, next);
+    };
+    return this.ask(`node ${what} ${host.name}`, request, excuse);
   }
 
-  async join(host: Host, role: 'manager' | 'worker'): Promise<{ result: unknown } | undefined> {
-    const token = await this.ask(`swarm join-token ${role}`, (control) => control.cluster().rootCa?.joinTokens?.[role]);
-    const remoteAddresses = [`${this.world.hosts[0]?.machine.address}:2377`];
-    const request = { ...place, remoteAddresses, joinToken: token?.result ?? '' };
-    return token && this.attempt(`${host.name} joins as a ${role}`, () => host.call((node) => node.join(request)));
-  }
-
-  /** Without troubles, the swarm has to get there in time. @param wrong is false also after a contrary command. */
-  async expect(wrong: () => string | false | undefined, ms: number): Promise<void> {
+  async join(host: Host, role: 'manager' | 'worker', excuse?: Excuse): Outcome {
     const { world } = this;
-    const text = await world.until(wrong, ms);
-    if (world.isCalm(ms + 60_000))
-      world.check('without faults, commands take effect soon', text && `${text} after ${ms} ms`);
+    const [first] = world.hosts;
+    const token = await this.ask(`swarm join-token ${role}`, (control) => control.cluster().rootCa?.joinTokens?.[role]);
+    if (token === undefined) return undefined;
+    const request = { ...place, remoteAddresses: [`${first?.machine.address}:2377`], joinToken: token.result ?? '' };
+    const outcome = await this.attempt(
+      `${host.name} joins as a ${role}`,
+      () => host.call((node) => node.join(request)),
+      (withinMs) => needs(...world.managers(), host)(withinMs) || excuse?.(withinMs),
+    );
+    const desiredRole = role === 'manager' ? NodeRole.MANAGER : NodeRole.WORKER;
+    const value = nodeValue({ availability: NodeSpec_Availability.ACTIVE, desiredRole });
+    if (outcome) world.changes.ask(`node ${host.nodeId}`, [value]).acknowledgedAt = world.now;
+    return outcome;
+  }
+
+  /** Waits for the effect of a command. Once that is excused, the check at rest takes over. */
+  async expect(wrong: () => Finding, limitMs: number, excuse: Excuse): Promise<void> {
+    const { world } = this;
+    const excuseNow = (): Finding => !world.isGentle && (excuse(recoveryMs) || needs(...world.managers())(recoveryMs));
+    const troubledMs = (): number => world.hosts.reduce((sum, host) => sum + host.troubledMs(world.now - begunAt), 0);
+    const begunAt = world.now;
+    for (; ; await sleep(1_000)) {
+      const [text, reason, ms] = [wrong(), excuseNow(), world.now - begunAt];
+      const delayMs = world.isGentle && troubledMs() > 0 ? troubledMs() + recoveryMs : 0;
+      if (!text || reason || ms > limitMs + delayMs)
+        return world.judge('effects', text && `${text} after ${ms} ms`, reason);
+    }
   }
 }

@@ -1,6 +1,8 @@
 /** The hosts of a run, and what the scenario and the rules share. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError, systemClock } from '../../packages/skein/src/base/index.ts';
+import type { Task } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Manager } from '../../packages/skein/src/swarm/manager/index.ts';
 import { type FakeNode, FakeNodes } from '../../packages/skein/src/swarm/manager/testing/volume-nodes.ts';
 import type { NodeVolumes } from '../../packages/skein/src/swarm/rpc/index.ts';
@@ -11,6 +13,8 @@ import { type Container, type Kernel, type Observer, ownKernel } from './kernel/
 import { Machine, Network } from './platform/machine.ts';
 import { Process } from './platform/process.ts';
 import { Dice, Scheduler } from './platform/scheduler.ts';
+import { Changes } from './rules/changes.ts';
+import { type Finding, type RuleName, rules, Verdicts } from './verdicts.ts';
 
 export interface Rule extends Observer {
   /** Gets the safe commits of each leader. */
@@ -43,6 +47,7 @@ class ReachedNodes extends FakeNodes {
 }
 
 export class World {
+  readonly seed: number;
   readonly scheduler: Scheduler;
   readonly network: Network;
   readonly history: History;
@@ -54,14 +59,28 @@ export class World {
   readonly outside: Process;
   readonly hosts: Host[] = [];
   readonly observers: Rule[] = [];
-  /** How often each rule has been put to the test, and each fault and command has happened. */
+  /** How often each fault and command has happened. */
   readonly counts = new Map<string, number>();
+  readonly verdicts = new Verdicts();
+  readonly changes = new Changes(this);
+  /** The tasks that a manager has given up or forgotten, even if that commit is not safe yet. */
+  readonly unwanted = new Set<string>();
+  /** The tasks whose node has been down, drained or removed, so that the leader may give them up. */
+  readonly released = new Set<string>();
+  /** While this is set, faults are short and come one at a time. Then nothing excuses a command. */
+  isGentle = false;
+  /** When the present leader made its first commit. */
+  leaderSince = 0;
+  longestRestMs = 0;
+  #lastLeader: object | undefined;
+  #number = 0;
   /** Each unlock key that a user has read → the nodes that have been workers ever since. */
   readonly unlockKeys = new Map<string, Set<string>>();
   /** The first broken rule ends the run. */
   failure: { readonly rule: string; readonly text: string } | undefined;
 
   constructor(seed: number, directory: string, showsDebug: boolean) {
+    this.seed = seed;
     this.scheduler = new Scheduler(seed);
     this.dice = new Dice(seed ^ 0x5eed_5eed);
     this.network = new Network(this.scheduler);
@@ -98,9 +117,26 @@ export class World {
       .filter((each) => (service ?? each.service) === each.service);
   }
 
-  /** Reads the store of a manager that takes itself for the leader. @returns undefined if there is none. */
+  /** Of two managers that take themselves for the leader, it is the one with the last safe commit. */
+  get leader(): Host | undefined {
+    const leaders = this.hosts.filter(({ leads }) => leads);
+    return leaders.find(({ manager }) => manager?.control === this.#lastLeader) ?? leaders[0];
+  }
+
+  /** Reads the leader's store. @returns undefined if there is none. */
   read<T>(read: (tx: ReadTransaction) => T): T | undefined {
-    return this.hosts.find(({ leads }) => leads)?.manager?.control.store.view(read);
+    return this.leader?.manager?.control.store.view(read);
+  }
+
+  /** Includes those that are away, or on their way into or out of that role. */
+  managers(): Host[] {
+    return this.hosts.filter((host) => host.manager || host.hasManagerFiles);
+  }
+
+  /** @returns whether half of the managers have had a fault within that time. */
+  lacksQuorum(withinMs: number): boolean {
+    const managers = this.managers();
+    return managers.filter((host) => host.hasFault(withinMs)).length * 2 >= managers.length;
   }
 
   /** @returns whether no host has had any trouble for so long. */
@@ -108,27 +144,47 @@ export class World {
     return this.hosts.every((host) => host.troubledMs(ms) === 0);
   }
 
+  daemonStarted(): void {
+    this.judge('errors', false);
+  }
+
   managerStarted(host: Host, manager: Manager): void {
     const { process } = host;
+    manager.control.store.watch((events) => {
+      for (const { table, action, object } of events)
+        if (table === 'task' && (action === 'delete' || (object as Task).desiredState > TaskState.RUNNING))
+          this.unwanted.add(object.id);
+    });
     for (const rule of this.observers) rule.managerStarted?.(manager);
     manager.control.store.watchSettled((events) => {
       if (process?.isDead || !manager.members.some(({ nodeId, leader }) => leader && nodeId === host.nodeId)) return;
+      if (manager.control !== this.#lastLeader) [this.#lastLeader, this.leaderSince] = [manager.control, this.now];
       for (const rule of this.observers) rule.committed?.(events, manager);
     });
+  }
+
+  /** For names that no other command of the run has. */
+  nextNumber(): number {
+    return ++this.#number;
   }
 
   count(what: string): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
-  /** Puts a rule to the test. @param violation undefined or false if the rule holds. */
-  check(rule: string, violation: string | false | undefined): void {
-    this.count(`rule: ${rule}`);
+  /** Counts a case of a rule. A violation without an excuse ends the run. */
+  judge(rule: RuleName, violation: Finding, excuse?: Finding): void {
+    this.verdicts.count(rule, excuse);
+    this.check(rules[rule], !excuse && violation);
+  }
+
+  /** For what only one story expects. */
+  check(rule: string, violation: Finding): void {
     if (violation) this.failure ??= { rule, text: violation };
   }
 
   /** Waits until nothing is wrong. @returns what is still wrong after `ms`. */
-  async until(wrong: () => string | false | undefined, ms: number): Promise<string | undefined> {
+  async until(wrong: () => Finding, ms: number): Promise<string | undefined> {
     for (const end = this.now + ms; ; await sleep(1_000)) {
       const text = wrong();
       if (!text || this.now >= end) return text || undefined;

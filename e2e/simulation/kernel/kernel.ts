@@ -78,6 +78,8 @@ export class Kernel {
   readonly volumes = new FakeNode();
   /** The containers for which the plugin's volume is mounted. They need not exist yet, or run any more. */
   readonly pluginHolders = new Set<string>();
+  /** The tasks that a power cut has ended. */
+  readonly cutShort = new Set<string>();
   /** The ends at which probes of a new data path get answers. */
   readonly probed = new Set<TunnelEnd>();
   readonly observers: readonly Observer[];
@@ -102,7 +104,10 @@ export class Kernel {
   }
 
   losePower(): void {
-    for (const container of this.running()) this.exit(container, 255);
+    for (const container of this.running()) {
+      this.cutShort.add(container.taskId);
+      this.exit(container, 255);
+    }
     this.namespaces.clear();
     this.probed.clear();
     this.pluginHolders.clear();

@@ -1,5 +1,5 @@
 /** Soon after the faults have ended, everything matches the specs, and nothing has leaked. */
-import type { Node, Service } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import type { Node, Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import {
   ManagerStatus_Reachability,
   NodeRole,
@@ -10,14 +10,14 @@ import {
 import { runningChange } from '../../../packages/skein/src/swarm/manager/data-path/paths.ts';
 import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
 import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
-import { hasManagerFiles } from '../commands.ts';
 import type { Host } from '../host.ts';
 import { type Container, kernelAt } from '../kernel/kernel.ts';
 import type { World } from '../world.ts';
 import { wrongPeers } from './peers.ts';
 import { reached } from './reach.ts';
 
-export const [restRule, settleMs] = ['the swarm comes to rest', 300_000];
+/** The second limit is for the users, who pause between their steps, and for daemons that systemd holds back. */
+export const [restMs, patienceMs] = [90_000, 300_000];
 
 const addressOf = ({ namespace }: Container): string => namespace?.links[0]?.address ?? '';
 const listed = (texts: Iterable<string>): string => [...texts].sort().join(', ') || 'nothing';
@@ -26,28 +26,32 @@ function* ofNode(host: Host, node: Node | undefined): Generator<string> {
   const status = host.node?.status();
   if (status?.localNodeState !== 'active' || status.error) yield `is ${status?.localNodeState}: ${status?.error}`;
   if (node?.status?.state !== NodeStatus_State.READY) yield `is not ready: ${node?.status?.message}`;
+  if (node?.status?.addr !== host.machine.address) yield `is listed with the address ${node?.status?.addr}`;
   const manages = node?.spec?.desiredRole === NodeRole.MANAGER;
   const isReachable = node?.managerStatus?.reachability === ManagerStatus_Reachability.REACHABLE;
   if (manages && !(host.manager && isReachable)) yield 'is not a reachable manager';
-  if (!manages && (host.manager || node?.managerStatus || hasManagerFiles(host))) yield 'is partly a manager';
+  if (!manages && (host.manager || node?.managerStatus || host.hasManagerFiles)) yield 'is partly a manager';
 }
 
-function* ofService(
-  world: World,
-  tx: ReadTransaction,
-  { id, spec, updateStatus, endpoint }: Service,
-): Generator<string> {
+const { UPDATING, ROLLBACK_STARTED, PAUSED, ROLLBACK_PAUSED } = UpdateStatus_UpdateState;
+const isPausedAt = ({ updateStatus }: Service): boolean => [PAUSED, ROLLBACK_PAUSED].includes(updateStatus?.state ?? 0);
+const wantedTasks = (tx: ReadTransaction, { id }: Service): Task[] =>
+  tx.tasksByService(id).filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
+
+function isBroken(tx: ReadTransaction, service: Service): boolean {
+  const specs = [service.spec?.task, ...(isPausedAt(service) ? wantedTasks(tx, service) : []).map(({ spec }) => spec)];
+  return specs.some((spec) => containerOf(spec).image.startsWith('broken'));
+}
+
+function* ofService(world: World, tx: ReadTransaction, service: Service): Generator<string> {
+  const { spec, updateStatus, endpoint } = service;
   const [name, mode] = [spec?.annotations?.name ?? '', spec?.mode];
-  // A rollback can lead to an image that never runs.
-  if (mode?.case === 'replicatedJob' || containerOf(spec?.task).image.startsWith('broken')) return;
-  const { UPDATING, ROLLBACK_STARTED, PAUSED, ROLLBACK_PAUSED } = UpdateStatus_UpdateState;
+  // The job has its own rules.
+  if (mode?.case === 'replicatedJob' || isBroken(tx, service)) return;
   const state = updateStatus?.state;
   if (state === UPDATING || state === ROLLBACK_STARTED) yield 'is still being updated';
-  const isPaused = state === PAUSED || state === ROLLBACK_PAUSED;
-  const containers = world.running(name);
-  const tasks = tx.tasksByService(id).filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
+  const [isPaused, containers, tasks] = [isPausedAt(service), world.running(name), wantedTasks(tx, service)];
   const waiting = tasks.find(({ status }) => status?.state !== TaskState.RUNNING);
-  if (isPaused && tasks.some((task) => containerOf(task.spec).image.startsWith('broken'))) return;
   if (waiting)
     yield `has task ${waiting.id} in the state ${TaskState[waiting.status?.state ?? 0]}: ${waiting.status?.err}`;
   const wanted = mode?.case === 'replicated' ? Number(mode.value.replicas) : world.hosts.length;
@@ -117,8 +121,12 @@ export async function comeToRest(world: World, commands: readonly Promise<unknow
   void Promise.all(commands).then(() => {
     hasEnded = true;
   });
-  await world.until(() => !world.hosts.every(({ daemon }) => daemon) && 'a daemon is away', settleMs);
+  await world.until(() => !world.hosts.every(({ daemon }) => daemon) && 'a daemon is away', patienceMs);
   world.history.note('the faults have ended');
-  world.check(restRule, await world.until(() => !hasEnded && 'a command does not end', settleMs));
-  world.check(restRule, await world.until(() => firstDifference(world), settleMs));
+  const waits = await world.until(() => !hasEnded && 'a command does not end', patienceMs);
+  const begunAt = world.now;
+  world.judge('rest', waits ?? (await world.until(() => firstDifference(world), restMs)));
+  world.longestRestMs = Math.max(world.longestRestMs, world.now - begunAt);
+  if (world.read((tx) => tx.list('service').some((service) => isBroken(tx, service))))
+    world.judge('rest', false, 'only for `web`: a rollback has led to an image that never runs');
 }

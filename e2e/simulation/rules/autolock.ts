@@ -19,10 +19,12 @@ function opens({ disk }: Host, key: string): boolean {
 export function autolock(world: World): Rule {
   const keys = world.unlockKeys;
   const unlocking = new Set<Host>();
+  /** The nodes that have been managers, and the pairs of such a node and a later key that were counted as a case. */
+  const [promoted, counted] = [new Set<string>(), new Set<string>()];
 
   async function unlock(host: Host): Promise<void> {
     const key = keys.keys().find((each) => opens(host, each));
-    world.check('a known key unlocks each manager', key === undefined && `no key opens ${host.name}`);
+    world.judge('unlock', key === undefined && `no key opens ${host.name}`);
     unlocking.add(host);
     await host.call((node) => node.unlock(key ?? '')).catch((error: unknown) => world.history.note(`  ${error}`));
     unlocking.delete(host);
@@ -32,8 +34,10 @@ export function autolock(world: World): Rule {
     managerStarted({ control: { store } }) {
       store.watch((events) => {
         for (const { object } of events.filter(({ table }) => table === 'node'))
-          if (store.view((tx) => tx.get('node', object.id))?.role === NodeRole.MANAGER)
+          if (store.view((tx) => tx.get('node', object.id))?.role === NodeRole.MANAGER) {
+            promoted.add(object.id);
             for (const workers of keys.values()) workers.delete(object.id);
+          }
       });
     },
     everySecond() {
@@ -43,9 +47,13 @@ export function autolock(world: World): Rule {
           world.scheduler.after(1_000, () => locked[Symbol.dispose]());
           if (!unlocking.has(host)) void unlock(host);
         }
-        const isMember = host.node?.status().nodeId === host.nodeId;
-        const has = isMember && keys.entries().some(([key, workers]) => workers.has(host.nodeId) && opens(host, key));
-        world.check('a demoted node gets no new keys', has && `${host.name} has a later unlock key`);
+        if (host.node?.status().nodeId !== host.nodeId) continue;
+        for (const [key] of keys.entries().filter(([, workers]) => workers.has(host.nodeId))) {
+          const has = opens(host, key);
+          if (has || (promoted.has(host.nodeId) && !counted.has(host.nodeId + key)))
+            world.judge('demoted', has && `${host.name} has a later unlock key`);
+          counted.add(host.nodeId + key);
+        }
       }
     },
   };

@@ -14,17 +14,28 @@ export function wrongPeers({ hosts }: World, host: Host): string | undefined {
 }
 
 export function formerNames(world: World): Rule {
-  /** Former names end when the newest one answers, and a daemon may have to wait for its session first. */
-  let completeSince = 0;
+  /** Former names end when the newest one answers, so both daemons have to be in the gossip. */
+  const lastOut = new Map<Host, number>();
+  const owners = new Map<string, Host>();
+  const isWell = (host: Host): boolean => !host.hasFault(limitMs) && (lastOut.get(host) ?? 0) < world.now - limitMs;
   return {
     everySecond() {
-      if (!world.hosts.every(reportOf)) completeSince = world.now;
-      if (!world.isCalm(limitMs) || world.now - completeSince < limitMs) return;
       for (const host of world.hosts) {
-        const addresses = livingPeers(host).map(({ address }) => address);
-        const shared = addresses.find((address, index) => addresses.indexOf(address) !== index);
-        world.check('the former names of a daemon end', shared && `${host.name} has two living peers at ${shared}`);
+        const name = reportOf(host)?.nodeName;
+        if (name === undefined || !owners.has(name)) lastOut.set(host, world.now);
+        if (name !== undefined) owners.set(name, host);
       }
+      for (const host of world.hosts.filter(reportOf))
+        for (const other of world.hosts.filter((each) => each !== host && reportOf(each))) {
+          const peers = livingPeers(host);
+          const addresses = peers.filter(({ name }) => owners.get(name) === other).map(({ address }) => address);
+          const isShared = addresses.some((shared) => peers.filter(({ address }) => address === shared).length > 1);
+          // Later seconds are checked, but would be cases only in name.
+          if (!isShared && (lastOut.get(other) ?? 0) < world.now - 6 * limitMs) continue;
+          const excuse =
+            !(isWell(host) && isWell(other)) && 'one of the two daemons has had a fault within five seconds';
+          world.judge('names', isShared && `${host.name} has two living names of ${other.name}`, excuse);
+        }
     },
   };
 }

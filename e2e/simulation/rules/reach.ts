@@ -1,11 +1,11 @@
 /** A client that has reached a task by name and virtual IP goes on reaching its service, as long as both hosts are well. */
-import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Host } from '../host.ts';
 import { type Container, deliver, type Kernel } from '../kernel/kernel.ts';
+import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
 
-const rule = 'a running task stays reachable';
-const [memoryMs, detectionMs] = [180_000, 15_000];
+/** The gossip finds a lost host within the first time. A suspicion that nobody confirms ends within the second. */
+const [detectionMs, suspicionMs] = [15_000, 30_000];
 
 /** @returns the containers of a service to which its virtual IP leads. */
 export function reached({ namespace }: Container, service: string, virtualIp: string): Container[] {
@@ -16,75 +16,70 @@ export function reached({ namespace }: Container, service: string, virtualIp: st
   return found.filter((container) => container.service === service);
 }
 
-/** Names and addresses outlast a daemon by a minute. After that they need the keeper, which is not simulated. */
-const isWell = (host: Host): boolean =>
-  host.troubledMs(memoryMs, 'host', 'network', 'disk', 'user') === 0 &&
-  host.troubledMs(memoryMs, 'away', 'restart') < 45_000;
+function whyUnwell(host: Host): Finding {
+  if (host.troubledMs(suspicionMs, 'host', 'left') > 0) return 'one of the two hosts has a new address, or leaves';
+  if (host.troubledMs(suspicionMs, 'network', 'wire') > 1_500) return 'one of the two hosts has damaged wires';
+  // Names and addresses outlast a daemon by a minute. After that they need the keeper.
+  return (
+    host.troubledMs(detectionMs, 'away', 'restart') > 45_000 && 'a daemon is away for long, and no keeper is simulated'
+  );
+}
+
+interface Pair {
+  readonly client: Container;
+  readonly server: Container;
+  readonly virtualIp: string;
+}
 
 export function reach(world: World): Rule {
-  const pairs = new Map<string, { client: Container; server: Container; virtualIp: string }>();
-  const unwanted = new Set<string>();
-  let lastLeader: object | undefined;
+  const pairs = new Map<string, Pair>();
   /** By the address of a task. */
   const hosts = new Map<string, Host>();
-  const counts = (container: Container): boolean =>
-    container.state === 'running' && !unwanted.has(container.taskId) && isWell(world.hostOf(container.kernel));
+  const serves = ({ state, taskId }: Container): boolean => state === 'running' && !world.unwanted.has(taskId);
 
-  /** A daemon gets the gossip's keys with its first session, so it stays out while no manager leads. */
   const lastOutOfGossip = new Map<Kernel, number>();
   const wasOut = ({ kernel }: Container): boolean =>
     world.hostOf(kernel).troubledMs(detectionMs, 'away', 'restart') > 0 ||
     (lastOutOfGossip.get(kernel) ?? -Infinity) >= world.now - detectionMs;
 
   /** A task without a daemon is only the last resort. So the virtual IP may lead to a lost host until the client's gossip has noticed. */
-  function awaitsDetection(client: Container, server: Container, addresses: readonly string[]): boolean {
-    const limitMs = wasOut(client) ? memoryMs : detectionMs;
+  function awaitsDetection({ client, server }: Pair, addresses: readonly string[]): Finding {
+    const limitMs = detectionMs + world.hostOf(client.kernel).troubledMs(detectionMs, 'away', 'restart');
     const lost = addresses.map((address) => hosts.get(address)?.troubledMs(limitMs, 'host') ?? 0);
-    return lost.length > 0 && wasOut(server) && lost.every((lostMs) => lostMs > 0 && lostMs <= limitMs);
+    const awaits = lost.length > 0 && wasOut(server) && lost.every((lostMs) => lostMs > 0 && lostMs <= limitMs);
+    return awaits && "its daemon is away, and the client's has not noticed yet that the other task's host is lost";
   }
 
-  function check(kernel?: Kernel): void {
-    for (const [key, { client, server, virtualIp }] of pairs) {
-      if (kernel && client.kernel !== kernel) continue;
+  /** @param kernel the host whose virtual IPs have changed. Without it, a second has passed. */
+  function judge(kernel?: Kernel): void {
+    const isCase = kernel === undefined && !world.isCalm(detectionMs);
+    for (const [key, pair] of pairs) {
+      const { client, server, virtualIp } = pair;
+      if (!(serves(client) && serves(server))) pairs.delete(key);
+      if (!pairs.has(key) || (kernel && client.kernel !== kernel)) continue;
       const addresses = client.namespace?.virtualIps.get(virtualIp) ?? [];
-      const isLed = reached(client, server.service, virtualIp).length > 0 || awaitsDetection(client, server, addresses);
+      const isLed = reached(client, server.service, virtualIp).length > 0;
       const isNamed = kernel !== undefined || (client.namespace?.resolve?.(server.service).includes(virtualIp) ?? true);
-      if (!(counts(client) && counts(server))) pairs.delete(key);
-      else if (isLed && isNamed) world.check(rule, false);
-      else {
-        const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${addresses.join() || 'no task'}`;
-        world.check(
-          rule,
-          `${client.kernel.machine.name} has lost ${server.name} on ${server.kernel.machine.name}: ${how}`,
-        );
-      }
+      if (isLed && isNamed && !isCase) continue;
+      const excuse = whyUnwell(world.hostOf(client.kernel)) || whyUnwell(world.hostOf(server.kernel));
+      const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${addresses.join() || 'no task'}`;
+      const text = `${client.kernel.machine.name} has lost ${server.name} on ${server.kernel.machine.name}: ${how}`;
+      world.judge('reach', !(isLed && isNamed) && text, excuse || (!isLed && awaitsDetection(pair, addresses)));
     }
   }
 
   return {
-    committed(events, leader) {
-      const { control } = leader;
-      // A leader may die before its commit is reported.
-      if (leader !== lastLeader)
-        for (const { id, desiredState } of control.store.view((tx) => tx.list('task')))
-          if (desiredState > TaskState.RUNNING) unwanted.add(id);
-      lastLeader = leader;
-      for (const { table, object } of events) {
-        const task = table === 'task' && control.store.view((tx) => tx.get('task', object.id));
-        if (task !== false && (task?.desiredState ?? Infinity) > TaskState.RUNNING) unwanted.add(object.id);
-      }
-    },
     started: ({ namespace, kernel }) => void hosts.set(namespace?.links[0]?.address ?? '', world.hostOf(kernel)),
-    virtualIpsChanged: check,
+    virtualIpsChanged: judge,
     everySecond() {
       for (const { daemon, kernel } of world.hosts)
         if (!daemon?.view()?.report()) lastOutOfGossip.set(kernel, world.now);
-      check();
+      judge();
       if (world.now % 5_000 >= 1_000) return;
-      for (const client of world.running('client').filter(counts))
-        for (const service of ['steady', 'db']) {
+      for (const client of world.running('client').filter(serves))
+        for (const service of ['steady', 'db', 'web']) {
           const [virtualIp = ''] = client.namespace?.resolve?.(service) ?? [];
-          for (const server of reached(client, service, virtualIp).filter(counts))
+          for (const server of reached(client, service, virtualIp).filter(serves))
             pairs.set(client.id + server.id, { client, server, virtualIp });
         }
     },
