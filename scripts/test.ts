@@ -9,6 +9,7 @@ import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { refuse, shareCompiledCode } from './test/command.ts';
 import { recordDurations } from './test/durations.ts';
+import { Output } from './test/output.ts';
 import { isTier, planTests, tiers } from './test/plan.ts';
 import { closingLines, type FileResult, hasPassed } from './test/results.ts';
 import { runFiles } from './test/run-files.ts';
@@ -26,8 +27,11 @@ if (unmatched !== undefined)
   refuse(`no test file${tier ? ` of the ${tier} tier` : ''} matches "${unmatched}": use a part of a path`);
 
 using _compiled = shareCompiledCode();
-const results: FileResult[] = [];
-for (const batch of batches) results.push(...(await runFiles(root, batch, process.stdout)));
+const output = new Output(root, tier ?? 'run', process.stdout);
+let results: FileResult[] = [];
+for (const batch of batches) results.push(...(await runFiles(root, batch, output)));
+if (hasPassed(results)) output.discard();
+else results = results.map((result) => ({ ...result, output: output.path }));
 if (values.record) recordDurations(root, results);
 console.log(closingLines(results).join('\n'));
 process.exitCode = hasPassed(results) ? 0 : 1;

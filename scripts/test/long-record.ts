@@ -1,83 +1,82 @@
-/** The committed record of the long tests: when each last passed, and which are overdue. */
-import { spawnSync } from 'node:child_process';
+/** The committed record of the long tests: with which inputs each passed or failed, and which are due. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Checkout } from './inputs.ts';
 
 export const recordFile = 'scripts/test/long-record.txt';
 const heading =
-  '# Written by npm run test:long: file, last green commit, its time, seconds, and the seed of a later failure.';
+  '# Written by npm run test:long: FILE [passed INPUTS COMMIT SECONDS] [failed INPUTS SEED TIMES] [unexplained FAILURES]';
 
-/** A test is overdue if its last green run is further back than one of these. */
-export const mostCommits = 200;
-export const mostDays = 30;
-const dayMs = 24 * 60 * 60_000;
-
-export interface Green {
-  readonly commit: string;
-  /** In UTC, to the minute. */
-  readonly time: string;
-  readonly seconds: number;
-}
-
+/** `inputs` is the digest of the test's inputs. */
 export interface Entry {
-  readonly green?: Green | undefined;
-  /** Set if the last run failed. */
-  readonly failedSeed?: number | undefined;
+  /** The last pass. Its commit only helps to name the inputs that have changed. */
+  readonly passed?: { readonly inputs: string; readonly commit: string; readonly seconds: number } | undefined;
+  /** Set until this seed passes. */
+  readonly failed?: { readonly inputs: string; readonly seed: number; readonly times: number } | undefined;
+  /** Failures whose seed passed later with the same inputs, so without a fix. */
+  readonly unexplained?: number | undefined;
 }
 
 export type LongRecord = ReadonlyMap<string, Entry>;
 
-const linePattern = /^(\S+)(?: ([0-9a-f]{12}) (\d{4}-\d\d-\d\dT\d\d:\d\dZ) (\d+))?(?: failed (\d+))?$/;
+const linePattern =
+  /^(\S+)(?: passed ([0-9a-f]{12}) ([0-9a-f]{12}) (\d+))?(?: failed ([0-9a-f]{12}) (\d+) (\d+))?(?: unexplained (\d+))?$/;
 
 export function readRecord(root: string): LongRecord {
   const lines = readFileSync(join(root, recordFile), 'utf8').split('\n');
   const entryOf = (line: string): [string, Entry] => {
-    const [, file, commit, time = '', seconds, seed] = linePattern.exec(line) ?? [];
+    const [, file, good, commit = '', seconds, bad, seed, times, unexplained = 0] = linePattern.exec(line) ?? [];
     if (file === undefined) throw new Error(`${recordFile} has the line "${line}": restore or delete that line`);
-    const green = commit === undefined ? undefined : { commit, time, seconds: Number(seconds) };
-    return [file, { green, failedSeed: seed === undefined ? undefined : Number(seed) }];
+    const passed = good === undefined ? undefined : { inputs: good, commit, seconds: Number(seconds) };
+    const failed = bad === undefined ? undefined : { inputs: bad, seed: Number(seed), times: Number(times) };
+    return [file, { passed, failed, unexplained: Number(unexplained) }];
   };
   return new Map(lines.filter((line) => line !== '' && !line.startsWith('#')).map(entryOf));
 }
 
 /** @param kept the long tests that still exist. */
 export function writeEntry(root: string, file: string, entry: Entry, kept: readonly string[]): void {
-  const lineOf = ([name, { green, failedSeed }]: [string, Entry]): string =>
+  const lineOf = ([name, { passed, failed, unexplained }]: [string, Entry]): string =>
     name +
-    (green === undefined ? '' : ` ${green.commit} ${green.time} ${green.seconds}`) +
-    (failedSeed === undefined ? '' : ` failed ${failedSeed}`);
+    (passed ? ` passed ${passed.inputs} ${passed.commit} ${passed.seconds}` : '') +
+    (failed ? ` failed ${failed.inputs} ${failed.seed} ${failed.times}` : '') +
+    (unexplained ? ` unexplained ${unexplained}` : '');
   const entries = [...new Map(readRecord(root)).set(file, entry)].filter(([name]) => kept.includes(name));
   const path = join(root, recordFile);
   writeFileSync(`${path}.new`, `${[heading, ...entries.map(lineOf).sort()].join('\n')}\n`);
   renameSync(`${path}.new`, path);
 }
 
-/** @returns the files with the failed ones first, then those that never passed, then those that passed longest ago. */
-export function byUrgency(record: LongRecord, files: readonly string[]): string[] {
-  const keyOf = (file: string): string => {
-    const { green, failedSeed } = record.get(file) ?? {};
-    return failedSeed === undefined ? `1${green?.time ?? ''}` : '0';
-  };
-  return files.toSorted((a, b) => keyOf(a).localeCompare(keyOf(b)));
+export interface Outcome {
+  readonly inputs: string;
+  readonly commit: string;
+  readonly seconds: number;
+  readonly passedSeeds: readonly number[];
+  readonly failedSeed: number | undefined;
 }
 
-/** @returns the reason for each file that is overdue, the most urgent first. */
-export function overdue(root: string, files: readonly string[], now = Date.now()): Map<string, string> {
-  const record = readRecord(root);
-  const log = spawnSync('git', ['rev-list', `--max-count=${mostCommits + 1}`, 'HEAD'], { cwd: root, encoding: 'utf8' });
-  if (log.status !== 0) throw new Error(`git cannot list the commits of ${root}: ${log.error?.message ?? log.stderr}`);
-  const recent = log.stdout.split('\n');
-  const reasonOf = ({ green, failedSeed }: Entry): string | undefined => {
-    if (failedSeed !== undefined) return `failed with SKEIN_SEED=${failedSeed}`;
-    if (green === undefined) return 'has never passed';
-    if (now - Date.parse(green.time) > mostDays * dayMs) return `last passed more than ${mostDays} days ago`;
-    if (recent.some((commit) => commit.startsWith(green.commit))) return undefined;
-    return `last passed on ${green.commit}, which is not among the last ${mostCommits} commits`;
-  };
-  return new Map(
-    byUrgency(record, files).flatMap((file) => {
-      const reason = reasonOf(record.get(file) ?? {});
-      return reason === undefined ? [] : [[file, reason]];
-    }),
-  );
+/** @returns the entry after a run. */
+export function entryAfter(entry: Entry, { inputs, commit, seconds, passedSeeds, failedSeed }: Outcome): Entry {
+  const { passed, failed, unexplained = 0 } = entry;
+  const sameInputs = failed?.inputs === inputs ? failed : undefined;
+  const count = unexplained + (sameInputs && passedSeeds.includes(sameInputs.seed) ? sameInputs.times : 0);
+  if (failedSeed !== undefined) {
+    const times = sameInputs?.seed === failedSeed ? sameInputs.times + 1 : 1;
+    return { passed, failed: { inputs, seed: failedSeed, times }, unexplained: count };
+  }
+  // Another seed says nothing about the failure.
+  if (failed !== undefined && !passedSeeds.includes(failed.seed)) return entry;
+  return { passed: { inputs, commit, seconds }, unexplained: count };
+}
+
+export const namesOf = ([first, ...others]: readonly string[]): string =>
+  others.length === 0 ? `${first}` : `${first} and ${others.length} more`;
+
+/** @returns why a test has to run, or undefined if it has passed with its present inputs. */
+export function whyDue(checkout: Checkout, file: string, { passed, failed }: Entry = {}): string | undefined {
+  if (failed !== undefined) return `failed with SKEIN_SEED=${failed.seed}`;
+  if (passed === undefined) return 'has never passed';
+  if (passed.inputs === checkout.digestOf(file)) return undefined;
+  const changed = checkout.has(passed.commit) ? checkout.changedInputs(file, passed.commit) : [];
+  return changed.length === 0 ? 'its inputs have changed' : `changed: ${namesOf(changed)}`;
 }

@@ -10,11 +10,21 @@ export type Tier = (typeof tiers)[number];
 export const isTier = (text: string): text is Tier => tiers.some((tier) => tier === text);
 
 /** Two labs keep two processors busy. With more, each lasts longer, and its daemons and probes use more time. */
-const labsAtOnce = 2;
+export const labsAtOnce = 2;
 const timeoutMs = 20 * 60_000;
 
-/** Their daemons have to keep real deadlines, such as the default heartbeat. Busy neighbours would starve them. */
-const runsAlone = (file: string): boolean => file.endsWith('.alone.test.ts');
+/** Parts of the paths of files that get no neighbours, in the gate and among the long tests. */
+export const alone = [
+  // Their daemons have to keep real deadlines, such as the default heartbeat. Busy neighbours would starve them.
+  ...['.alone.', 'core/uncached', 'faults/nemesis-single'],
+  // They load both processors on purpose.
+  ...['faults/busy', '-faults.long'],
+  // They keep two or three emulated machines busy, and each needs a processor to meet its timeouts.
+  ...['cluster-wireguard', 'daemons', 'data-path', 'encryption', 'nat', 'oldest-kernel', 'systems'].map(
+    (name) => `vm/${name}.long`,
+  ),
+];
+const runsAlone = (file: string): boolean => alone.some((part) => file.includes(part));
 
 /** @returns the first tier that has the file. The quick tier includes the unit tier. */
 function tierOf(file: string): Tier | 'long' {
@@ -88,4 +98,37 @@ export function longTests(root: string, parts: readonly string[]): LongTest[] {
     if (seeded.test(text)) return [{ file, isRepeated: !file.startsWith('e2e/') }];
     return /\bisLong\b/.test(text) ? [{ file, isRepeated: false }] : [];
   });
+}
+
+/** Each lane runs one file at a time, and then takes the first that is left. */
+export interface Phase {
+  readonly lanes: number;
+  readonly tests: readonly LongTest[];
+}
+
+/** A file's last duration. Undefined if it has never passed. */
+export type SecondsOf = (file: string) => number | undefined;
+
+/** @returns phases that run one after the other. The longest files come first, after those of unknown duration. */
+export function planLongTests(tests: readonly LongTest[], jobs: number, secondsOf: SecondsOf): Phase[] {
+  const rank = ({ file }: LongTest): number => secondsOf(file) ?? Number.MAX_SAFE_INTEGER;
+  const sorted = tests.toSorted((a, b) => rank(b) - rank(a));
+  return [
+    { lanes: jobs, tests: sorted.filter(({ file }) => !runsAlone(file)) },
+    { lanes: 1, tests: sorted.filter(({ file }) => runsAlone(file)) },
+  ].map((phase) => ({ ...phase, lanes: Math.min(phase.lanes, phase.tests.length) }));
+}
+
+/** @returns how long these tests take, without those of unknown duration. */
+export function expectedSeconds(tests: readonly LongTest[], jobs: number, secondsOf: SecondsOf): number {
+  let now = 0;
+  for (const phase of planLongTests(tests, jobs, secondsOf)) {
+    const ends = new Array<number>(phase.lanes).fill(now);
+    for (const { file } of phase.tests) {
+      const start = Math.min(...ends);
+      ends[ends.indexOf(start)] = start + (secondsOf(file) ?? 0);
+    }
+    now = Math.max(now, ...ends);
+  }
+  return now;
 }

@@ -7,6 +7,8 @@ export interface FileResult {
   readonly failures: string[];
   skipped: number;
   milliseconds: number;
+  /** The path of the output that is kept after a failure. */
+  readonly output?: string | undefined;
 }
 
 /** This many slow files are named. */
@@ -31,6 +33,7 @@ export function closingLines(results: readonly FileResult[]): string[] {
   return [
     ...(results.length > mostNamed ? [`The slowest files: ${slowest.join(', ')}`] : []),
     ...failures,
+    ...new Set(results.flatMap(({ output }) => (output ? `The output is kept in ${output}` : []))),
     '',
     `${passed} passed, ${failures.length} failed, ${skipped} skipped`,
   ];
