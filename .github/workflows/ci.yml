@@ -30,6 +30,12 @@ jobs:
         with:
           node-version: 24
       - run: npm run test:unit
+      - uses: actions/upload-artifact@v4
+        if: failure() || cancelled()
+        with:
+          name: test-output-${{ github.job }}-${{ github.run_attempt }}
+          path: test-output/
+          if-no-files-found: ignore
 
   gate:
     name: ${{ matrix.name }}
@@ -52,6 +58,12 @@ jobs:
       - uses: ./.github/actions/debian
         with:
           command: ${{ matrix.command }}
+      - uses: actions/upload-artifact@v4
+        if: failure() || cancelled()
+        with:
+          name: test-output-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_attempt }}
+          path: test-output/
+          if-no-files-found: ignore
 
   nightly:
     name: ${{ matrix.command }}
@@ -77,6 +89,12 @@ jobs:
       - uses: ./.github/actions/debian
         with:
           command: ${{ matrix.command }}
+      - uses: actions/upload-artifact@v4
+        if: failure() || cancelled()
+        with:
+          name: test-output-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_attempt }}
+          path: test-output/
+          if-no-files-found: ignore
 
   audit:
     name: audit of the dependencies
