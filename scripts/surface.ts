@@ -1,6 +1,6 @@
 /**
  * Fails if a program or script that works with a release would miss something in this checkout.
- * `--record COMMIT` adds a release to surface/releases.
+ * `--record COMMIT` adds a release to surface/releases, named after its version.
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
