@@ -96,7 +96,7 @@ test('only the table of releases names commits', () => {
   const others = pages.filter((page) => page !== table && !page.startsWith('bench/results/'));
   assert.deepEqual(mentions(others, commit), []);
   for (const record of find('scripts/surface/releases/*.json'))
-    assert.ok(textOf(table).includes(`| \`${basename(record, '.json')}\` |`), `${table} lacks the release ${record}`);
+    assert.ok(textOf(table).includes(` ${basename(record, '.json')} | \``), `${table} lacks the release ${record}`);
 });
 
 test('the changelog begins with the version of this checkout', () => {

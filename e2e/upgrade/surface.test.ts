@@ -35,7 +35,7 @@ const edits = [
 test('the check fails, and names each export, member, signature, flag, key and route that is lost', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'skein-surface-'));
   t.after(() => rmSync(folder, { recursive: true }));
-  const record = readFileSync(join(scripts, 'surface/releases/6ed207d.json'), 'utf8');
+  const record = readFileSync(join(scripts, 'surface/releases/0.1.0.json'), 'utf8');
   const release: { names: string[] } = JSON.parse(
     edits.reduce((text, [from, to]) => text.replaceAll(from, to), record),
   );
@@ -55,6 +55,6 @@ test('each release has a record of its surface, and a row in the table of releas
   const released = Object.values(commits).sort();
   const recorded = readReleases(join(scripts, 'surface/releases')).map(({ commit }) => commit);
   const table = readFileSync(join(scripts, '../docs/reference/releases.md'), 'utf8');
-  assert.deepEqual(recorded, released);
+  assert.deepEqual(recorded.sort(), released);
   assert.deepEqual(table.match(/(?<=\| `)[0-9a-f]{7}(?=` \|)/g)?.sort(), released);
 });
