@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { refuse } from '../../scripts/test/command.ts';
-import { revert } from './old-faults.ts';
+import { plant } from './planted-faults.ts';
 import type { Plan } from './scenario.ts';
 import { Verdicts } from './verdicts.ts';
 
@@ -11,7 +11,7 @@ const options = {
   minutes: { type: 'string' },
   stories: { type: 'boolean' },
   story: { type: 'string' },
-  revert: { type: 'string' },
+  plant: { type: 'string' },
   verbose: { type: 'boolean' },
   debug: { type: 'boolean' },
   'keep-going': { type: 'boolean' },
@@ -22,7 +22,7 @@ const seeds = (values.seed ?? [String(randomInt(10 ** 8))]).map((text) =>
 );
 if (!(Number(values.minutes ?? 1) > 0)) refuse(`--minutes is "${values.minutes}": use a number above 0`);
 
-if (values.revert !== undefined) revert(values.revert);
+if (values.plant !== undefined) plant(values.plant);
 // In this order: the product has to find the models.
 const { reportOf, runSeed, textOf } = await import('./run.ts');
 const { stories } = await import('./stories.ts');

@@ -97,6 +97,21 @@ async function interruptedChange(world: World, user: Commands, host: Host): Prom
   await comeToRest(world, [given]);
 }
 
+/** A manager is demoted behind its back, and the others get a new unlock key before it returns. */
+async function demotionWhileAway(world: World, user: Commands, host: Host): Promise<void> {
+  const { dice } = world;
+  const fault = inject(
+    world,
+    dice.pick(['kill', 'pause', 'partition'] as const) ?? 'kill',
+    host,
+    dice.span(8_000, 30_000),
+  );
+  await sleep(dice.between(0, 6_000));
+  await user.updateNode('demote', host, { desiredRole: NodeRole.WORKER }, needs(...world.managers()));
+  await Promise.all([give(world, user, 'change the lock'), fault]);
+  await comeToRest(world);
+}
+
 /** Each command once, and each has to succeed. */
 async function calm(world: World, user: Commands): Promise<void> {
   const names = Object.keys(user.all) as Command[];
@@ -149,7 +164,8 @@ async function underFaults(world: World, user: Commands, style: Style): Promise<
   const writing = keepWriting(world, user, end);
   if (style === 'storm') await storm(world, user, kinds, commands);
   while (style !== 'storm' && world.now < end)
-    if (style === 'roles' && host) await interruptedChange(world, user, host);
+    if (style === 'roles' && host?.manager && dice.chance(0.3)) await demotionWhileAway(world, user, host);
+    else if (style === 'roles' && host) await interruptedChange(world, user, host);
     else await burst(world, user, [ofLostDaemons, ofLostHosts, kinds].map(possible), [commands, ofOneNode, ofTasks]);
   await writing;
 }

@@ -7,7 +7,7 @@ import type { Rule, World } from '../world.ts';
 import { isDown, isDrained } from './grace.ts';
 
 /** In seconds. A new leader gives a node six heartbeats, and three more after each other node that returns. */
-const limits = { gossip: 10, heartbeats: 50, replacement: 12 };
+const limits = { gossip: 10, heartbeats: 50, replacement: 8 };
 /** After its daemon's start, a host needs this long to take tasks, and to be in the gossip. */
 const recoveryMs = 5_000;
 

@@ -12,12 +12,16 @@ const [minuteMs, limitMs] = [60_000, 30_000];
 
 /** A run that is late has to begin, too: its time counts again from the end of its excuse. */
 export function dueRuns(world: World): Rule {
-  /** The first due time since the last start of a container, and the newest one that a leader has served. */
-  let [dueAt, servedAt] = [Infinity, 0];
+  /** The first due time since the last start of a container, and the next one after a run in the future. */
+  let [dueAt, aheadUntil] = [Infinity, 0];
   let [excuse, excusedAt]: [Finding, number] = [undefined, 0];
 
+  // Rules run in the processes of hosts, whose clocks may be wrong.
+  const origin = Date.now() - world.now;
+  const trueDate = (): number => origin + world.now;
+
   function whyLate(): Finding {
-    if (servedAt > Date.now()) return "a leader's clock was ahead";
+    if (aheadUntil > trueDate()) return "a leader's clock was ahead";
     if (world.leader === undefined || world.leader.hasFault(0) || world.lacksQuorum(0))
       return 'the managers cannot commit';
     if (world.leader.troubledMs(0, 'clock') > 0) return "the leader's clock is wrong";
@@ -33,16 +37,16 @@ export function dueRuns(world: World): Rule {
 
   return {
     committed(_, { control }) {
-      const served = control.store.view((tx) => tx.findByName('service', 'job'))?.scheduleStatus?.served;
-      servedAt = served ? timestampMs(served) : 0;
+      const { served, next } = control.store.view((tx) => tx.findByName('service', 'job'))?.scheduleStatus ?? {};
+      if (served && next && timestampMs(served) > trueDate()) aheadUntil = timestampMs(next);
     },
     started({ service }) {
       if (service !== 'job' || dueAt === Infinity) return;
-      world.judge('due', false, Date.now() - dueAt > limitMs && excuse);
+      world.judge('due', false, trueDate() - dueAt > limitMs && excuse);
       dueAt = Infinity;
     },
     everySecond() {
-      const now = Date.now();
+      const now = trueDate();
       if (dueAt === Infinity) dueAt = now - (now % minuteMs) + minuteMs;
       if (now < dueAt) return;
       const reason = whyLate();
@@ -89,7 +93,8 @@ export function repeatedRuns(world: World): Rule {
       containers.set(run, container);
       // The restart policy asks for another try after a power cut.
       if (before === undefined || before.kernel.cutShort.has(before.taskId)) return world.judge('repeats', false);
-      const excuse = evicted.has(before.taskId) && "the former task's node was drained or removed";
+      const excuse =
+        [before, container].some(({ taskId }) => evicted.has(taskId)) && 'the node of one task was drained or removed';
       world.judge('repeats', `${container.name} repeats ${before.name}`, excuse);
     },
   };

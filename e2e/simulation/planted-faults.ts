@@ -1,0 +1,99 @@
+/** Faults that `--plant` puts into the product while it is loaded, to show that the search can find them. */
+import { readFileSync } from 'node:fs';
+import { registerHooks } from 'node:module';
+import { fileURLToPath } from 'node:url';
+import { refuse } from '../../scripts/test/command.ts';
+import type { RuleName } from './verdicts.ts';
+
+/** The file is below `packages`. */
+type Fault = readonly [file: string, right: string, wrong: string];
+
+const [manager, membership] = ['skein/src/swarm/manager', 'skein/src/swarm/node/membership.ts'];
+
+/** One for each rule. */
+export const faultsOfRules: Record<RuleName, Fault> = {
+  // A command is answered before its commit is safe.
+  changes: [`${manager}/manager.ts`, 'return this.#replication.store.settled(since);', 'return Promise.resolve();'],
+  commands: [`${manager}/data-path/begin.ts`, 'if (port === gossipPort)', 'if (port !== gossipPort)'],
+  effects: [`${manager}/volumes/mover.ts`, 'return { phase: Phase.STOP,', 'return { phase: Phase.FAILED,'],
+  rest: [`${manager}/orchestrator/scale.ts`, 'occupied.length - replicas)', 'occupied.length - replicas - 1)'],
+  errors: [`${manager}/dispatcher/host-watch.ts`, 'news.signal])).catch(() => {});', 'news.signal]));'],
+  grace: [`${manager}/dispatcher/constants.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
+  failover: [`${manager}/failover.ts`, "? 'patient' : 'fast';", "? 'patient' : 'patient';"],
+  updates: [
+    `${manager}/orchestrator/rollout.ts`,
+    'progress.busy.size >= parallelism',
+    'progress.busy.size > parallelism',
+  ],
+  // Names and addresses do not outlast their daemon.
+  reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
+  names: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(0, 0);'],
+  addresses: [`${manager}/failover.ts`, 'TODO', ''],
+  // A move does not copy the last writes.
+  database: [`${manager}/volumes/mover.ts`, 'await this.#untilStopped(move, signal);', ''],
+  writers: ['skein/src/tasks/executor/exclusive-slots.ts', 'other of this.#runtime.running()', 'other of []'],
+  // Any drain counts as the user's word that the host is off.
+  plugins: [
+    `${manager}/failover.ts`,
+    'if (!node) return true;',
+    'if (!node || node.spec?.availability === NodeSpec_Availability.DRAIN) return true;',
+  ],
+  // A run that is over ten seconds late is left out.
+  due: [
+    `${manager}/cron/status.ts`,
+    'serve(status, isOnlyOne ? due : now);',
+    'serve(status, isOnlyOne ? due : now); if (now - due > 10_000) return;',
+  ],
+  repeats: [`${manager}/cron/run.ts`, '!tx.tasksByService(id).some(isStopping));', 'true);'],
+  removed: [
+    `${manager}/dispatcher/dispatcher.ts`,
+    "if (event.action === 'delete') this.#removed(event.object.id);",
+    '',
+  ],
+  demoted: [`${manager}/group/key-exchange.ts`, 'if (isManager(nodeId))', 'if (true)'],
+  unlock: [`${manager}/file-encryption.ts`, 'keys.lock(wanted?.key);', 'keys.lock(wanted?.key.toReversed());'],
+  restore: ['skein/src/swarm/node/backup.ts', "['node.json', 'keys.json', ", "['node.json', "],
+};
+
+/** Races that the product has had, by the commit that has fixed each. */
+export const oldFaults: Record<string, Fault> = {
+  '19db1e5e': ['gossip/src/networkdb/entry-writer.ts', 'if (displaced && writer === owner)', 'if (false)'],
+  '969cc9d1': [
+    'gossip/src/networkdb/tables.ts',
+    'if (isReachable !== this.#options.isReachable(known.owner))',
+    'if (false)',
+  ],
+  ad077465: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(-1);'],
+  c4f8d15b: ['skein/src/swarm/manager/ca/root-rotation.ts', 'if (rotation !== this.#rotation)', 'if (!cluster)'],
+  '8d1e05fb': [membership, ', demoted.signal]', ']'],
+  '1e6a32d6': [membership, 'return !hasManager && existsSync(this.#managerDirectory);', 'return false;'],
+  '8df02cf5': [membership, "hasVote(this.#managerDirectory) ? 'resume' : 'join'", "'join'"],
+  c994b1a9: [
+    'skein/src/swarm/manager/orchestrator/orchestrator.ts',
+    ' || after?.hostAnswers !== before?.hostAnswers',
+    '',
+  ],
+  // The search has never found these two, so the test tries them last.
+  '6b4c0090': ['skein/src/swarm/replication/group.ts', ' && !isForsaken', ''],
+  '8f68c477': [
+    'skein/src/swarm/manager/volumes/tidy-up.ts',
+    'const target = answerOf(move.to);',
+    'return void answerOf(move.to); const target = undefined;',
+  ],
+};
+
+/** Call it before the product is loaded. It ends the process if the name is not listed, or the product has changed there. */
+export function plant(name: string): void {
+  const faults: Record<string, Fault> = { ...faultsOfRules, ...oldFaults };
+  const [file, right = '', wrong = ''] = faults[name] ?? [];
+  if (file === undefined) refuse(`--plant is "${name}": use one of ${Object.keys(faults).join(', ')}`);
+  const wanted = import.meta.resolve(`../../packages/${file}`);
+  const source = readFileSync(fileURLToPath(wanted), 'utf8');
+  if (!source.includes(right)) refuse(`${file} no longer contains "${right}": update planted-faults.ts`);
+  registerHooks({
+    load: (url, context, next) =>
+      url === wanted
+        ? { format: 'module-typescript', source: source.replace(right, () => wrong), shortCircuit: true }
+        : next(url, context),
+  });
+}
