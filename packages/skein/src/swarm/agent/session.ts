@@ -83,6 +83,7 @@ export class Session {
   #openedLate = false;
   #sessionId = '';
   #managerAnswers = false;
+  #hasAssignments = false;
   /** Since when only other connections reach the manager. */
   #stuckSince: number | undefined;
 
@@ -251,10 +252,11 @@ export class Session {
    * TCP waits as long again before it repeats what was lost, and the manager would give this node up.
    */
   async #beat(signal: AbortSignal): Promise<HeartbeatResponse> {
-    const { unfit } = this.#options.worker;
+    const { unfit, present } = this.#options.worker;
     const request = {
       sessionId: this.#sessionId,
       dataPath: this.#options.dataPath?.report,
+      hasOnlyAssigned: this.#hasAssignments && !present.isRemoving,
       ...(unfit && { unfit: { subject: unfit.subject, remedy: unfit.remedy } }),
     };
     if (this.#options.hasAlternative || this.#patienceMs > 0)
@@ -298,7 +300,7 @@ export class Session {
     for (let lost = true; lost; ) {
       lost = false;
       let applied: string | undefined;
-      const request = { sessionId: this.#sessionId, wantsPolicy: true };
+      const request = { sessionId: this.#sessionId, wantsPolicy: true, present: worker.present };
       for await (const message of this.#dispatcher.assignments(request, { signal })) {
         const isComplete = message.type === AssignmentsMessage_Type.COMPLETE;
         if (isComplete || message.policy !== undefined) await worker.setPolicy(message.policy);
@@ -306,6 +308,7 @@ export class Session {
         signal.throwIfAborted();
         if (isComplete) {
           worker.assign(message.changes);
+          this.#hasAssignments = true;
         } else if (message.appliesTo === applied) {
           worker.update(message.changes);
         } else {

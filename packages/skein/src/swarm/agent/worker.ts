@@ -57,6 +57,11 @@ export class Worker implements Dependencies {
     return this.#options.executor.fitness?.unfit;
   }
 
+  /** The tasks of this host, and whether it is still removing others. */
+  get present(): { ids: string[]; isRemoving: boolean } {
+    return { ids: this.#taskIds(), isRemoving: this.#removals.size > 0 };
+  }
+
   secret(id: string): Secret | undefined {
     return this.#secrets.get(id);
   }

@@ -172,6 +172,13 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
    * @generated from field: docker.swarmkit.v1.DataPathReport data_path = 1002;
    */
   dataPath?: DataPathReport | undefined;
+
+  /**
+   * Skein's own: the node has got the assignments of this session, and has removed all other tasks.
+   *
+   * @generated from field: bool has_only_assigned = 1003;
+   */
+  hasOnlyAssigned: boolean;
 };
 
 /**
@@ -400,6 +407,13 @@ export declare type AssignmentsRequest = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: bool wants_policy = 1000;
    */
   wantsPolicy: boolean;
+
+  /**
+   * Skein's own: for a manager that was restored.
+   *
+   * @generated from field: docker.swarmkit.v1.PresentTasks present = 1001;
+   */
+  present?: PresentTasks | undefined;
 };
 
 /**
@@ -407,6 +421,31 @@ export declare type AssignmentsRequest = Message<"docker.swarmkit.v1.Assignments
  * Use `create(AssignmentsRequestSchema)` to create a new message.
  */
 export declare const AssignmentsRequestSchema: GenMessage<AssignmentsRequest>;
+
+/**
+ * The tasks that a node has before it gets its assignments.
+ *
+ * @generated from message docker.swarmkit.v1.PresentTasks
+ */
+export declare type PresentTasks = Message<"docker.swarmkit.v1.PresentTasks"> & {
+  /**
+   * @generated from field: repeated string ids = 1;
+   */
+  ids: string[];
+
+  /**
+   * It is also removing tasks, which are not in the list.
+   *
+   * @generated from field: bool is_removing = 2;
+   */
+  isRemoving: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.PresentTasks.
+ * Use `create(PresentTasksSchema)` to create a new message.
+ */
+export declare const PresentTasksSchema: GenMessage<PresentTasks>;
 
 /**
  * @generated from message docker.swarmkit.v1.AssignmentsMessage

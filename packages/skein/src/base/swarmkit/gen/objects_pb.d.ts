@@ -847,6 +847,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   revokedKeys: string[];
 
   /**
+   * Skein's own: set after a restore, while nodes may run tasks that the store does not know. The ID of one of those nodes.
+   *
+   * @generated from field: string awaited_node = 1010;
+   */
+  awaitedNode: string;
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;
