@@ -13,6 +13,7 @@ import { Drainer } from './drain/index.ts';
 import { type KeyExchange, ManagerStatuses, managersService, type Peers, RoleManager } from './group/index.ts';
 import { Loop } from './loop.ts';
 import { type LocalRoute, startManagerLoops } from './loops.ts';
+import { RestoreWait } from './restore-wait.ts';
 import { LeaderServices, type ManagerPort } from './server/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
 import { Mover } from './volumes/mover.ts';
@@ -57,8 +58,9 @@ export class Leader implements AsyncDisposable {
     const managers: ServiceImpl<typeof Managers> = managersService(options);
     const context = { store, clock: systemClock, logger };
     const dataPath = new DataPathChanger(context);
+    const restoreWait = parts.use(new RestoreWait(context));
     const services = parts.use(
-      new LeaderServices({ ...options, store, nodeId: own.nodeId, clock: systemClock, managers, dataPath, quarantine }),
+      new LeaderServices({ ...options, ...context, nodeId: own.nodeId, managers, dataPath, quarantine, restoreWait }),
     );
     parts.use(new Loop(context, dataPath)).start();
     const survey = nodeVolumes && parts.use(new Survey(context, nodeVolumes));

@@ -9,6 +9,7 @@ import type { ManagerKeys } from '../keys/index.ts';
 import {
   type CurrentOptions,
   type EtcdCondition,
+  noticeRestore,
   openReplication,
   type Replication,
   type ReplicationMember,
@@ -23,6 +24,7 @@ import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } fr
 import { Leader } from './leader.ts';
 import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
+import { beginRestoreWait } from './restore-wait.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
 import type { WireguardOffer } from './wireguard.ts';
@@ -128,11 +130,15 @@ export class Manager implements AsyncDisposable {
     await using parts = new AsyncDisposableStack();
     const peers = new Peers({ identity, advertise, logger, addressInSession });
     const port = parts.use(await ManagerPort.open({ ...options, clusterId, streams: peers.streams }));
+    const restore = noticeRestore(options.directory, options.forceNewCluster !== undefined);
     const replication = parts.use(await openStore(options, peers));
     const { store } = replication;
     peers.follow(store);
     if (options.newCluster) createCluster(store, options, options.newCluster);
     if (options.forceNewCluster) continueAlone(store, identity.nodeId, options.forceNewCluster.dataPathHost);
+    // One of several managers gets what it lacks from the others.
+    if (restore && replication.state === 'alone') beginRestoreWait(store, identity.nodeId);
+    restore?.forget();
     const leader = parts.use(new LeaderWatch<Leader>(replication, identity.nodeId));
     const { refusals } = port;
     const forwarder = parts.use(

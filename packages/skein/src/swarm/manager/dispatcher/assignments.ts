@@ -28,6 +28,13 @@ export class AssignmentSet {
   /** The tasks that use each dependency, by `kind/id`. */
   readonly #users = new Map<string, Set<string>>();
   readonly #changes = new Map<string, AssignmentChange>();
+  readonly #withheld = new Set<string>();
+  readonly #withholds: (task: Task) => boolean;
+
+  /** @param withholds whether a task that was not sent yet has to wait for `retryWithheld`. */
+  constructor(withholds = (_task: Task): boolean => false) {
+    this.#withholds = withholds;
+  }
 
   get changeCount(): number {
     return this.#changes.size;
@@ -45,6 +52,11 @@ export class AssignmentSet {
     const state = stateOf(task);
     if (state < TaskState.ASSIGNED) return;
     const known = this.#tasks.get(task.id);
+    if (known === undefined && this.#withholds(task)) {
+      this.#withheld.add(task.id);
+      return;
+    }
+    this.#withheld.delete(task.id);
     this.#tasks.set(task.id, task);
     if (known === undefined) {
       if (state <= TaskState.RUNNING) this.#acquire(task, transaction);
@@ -55,8 +67,16 @@ export class AssignmentSet {
     this.#change(`task/${task.id}`, AssignmentChange_AssignmentAction.UPDATE, { case: 'task', value: task });
   }
 
+  retryWithheld(transaction: ReadTransaction): void {
+    for (const id of [...this.#withheld]) {
+      const task = transaction.get('task', id);
+      if (task) this.update(task, transaction);
+    }
+  }
+
   /** Removes a deleted task of the node. */
   remove(taskId: string): void {
+    this.#withheld.delete(taskId);
     const task = this.#tasks.get(taskId);
     if (task === undefined) return;
     this.#tasks.delete(taskId);

@@ -23,6 +23,7 @@ import { type DataPathChanger, dataPathSettings } from '../data-path/index.ts';
 import { runsSkein } from '../group/requirements.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { checkDescription, checkedStatus, checkedUnfitness } from '../reported.ts';
+import { endsRestoreWait, type RestoreWait } from '../restore-wait.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
 import { isAlive, isAttachment } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
@@ -58,6 +59,7 @@ export interface DispatcherOptions {
   /** Without a witness, only heartbeats tell whether a node is down. */
   readonly witness?: HostWitness | undefined;
   readonly dataPath?: Pick<DataPathChanger, 'take'> | undefined;
+  readonly restoreWait?: RestoreWait | undefined;
 }
 
 /**
@@ -118,6 +120,7 @@ export class Dispatcher {
     if (events.some(concernsAllSessions)) for (const wakeup of this.#sessionStreams.all()) wakeup.notify();
     for (const event of events) {
       if (event.table === 'task') this.#noticeTask(event as StoreEvent<'task'>);
+      if (endsRestoreWait(event)) this.#sendWithheld();
       if (event.table !== 'node') continue;
       for (const wakeup of this.#sessionStreams.of(event.object.id)) wakeup.notify();
       if (event.action === 'delete') this.#removed(event.object.id);
@@ -128,6 +131,13 @@ export class Dispatcher {
     for (const { assigned, wakeup } of this.#assignmentStreams.of(object.nodeId)) {
       if (action === 'delete') assigned.remove(object.id);
       else this.#options.store.view((transaction) => assigned.update(object, transaction));
+      if (assigned.changeCount > 0) wakeup.notify();
+    }
+  }
+
+  #sendWithheld(): void {
+    for (const { assigned, wakeup } of this.#assignmentStreams.all()) {
+      this.#options.store.view((transaction) => assigned.retryWithheld(transaction));
       if (assigned.changeCount > 0) wakeup.notify();
     }
   }
@@ -189,7 +199,7 @@ export class Dispatcher {
   }
 
   #heartbeat(
-    { sessionId, restarting, unfit, dataPath }: HeartbeatRequest,
+    { sessionId, restarting, unfit, dataPath, hasOnlyAssigned }: HeartbeatRequest,
     values: ContextValues,
   ): { period: Duration; patience?: Duration } {
     this.#checkRunning();
@@ -199,6 +209,7 @@ export class Dispatcher {
     if (restarting) this.#statuses.restarting(nodeId);
     else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
     if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
+    if (hasOnlyAssigned) this.#options.restoreWait?.cleared(nodeId);
     return { period: durationFromMs(Math.round(dueMs)), ...this.#patience(isPatient) };
   }
 
@@ -240,7 +251,7 @@ export class Dispatcher {
   }
 
   async *#assignments(
-    { sessionId, wantsPolicy }: AssignmentsRequest,
+    { sessionId, wantsPolicy, present }: AssignmentsRequest,
     context: HandlerContext,
   ): AsyncGenerator<AssignmentsMessage> {
     this.#checkRunning();
@@ -248,8 +259,9 @@ export class Dispatcher {
     const session = this.#sessions.get(nodeId, sessionId);
     using call = this.#assignmentCalls.begin(nodeId);
     const ended = AbortSignal.any([context.signal, session.ended, call.replaced]);
-    const { store, clock } = this.#options;
-    const assigned = new AssignmentSet();
+    const { store, clock, restoreWait } = this.#options;
+    restoreWait?.connected(nodeId, present);
+    const assigned = new AssignmentSet((task) => restoreWait?.withholds(task) ?? false);
     const wakeup = new Wakeup();
     const unwatch = this.#assignmentStreams.add(nodeId, { assigned, wakeup, wantsPolicy });
     try {

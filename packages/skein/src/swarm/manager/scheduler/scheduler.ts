@@ -3,6 +3,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../allocator/index.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
+import { restoreObstacle } from '../restore-wait.ts';
 import { explainWait, isAlive, isWanted, setDesiredState, setStatus, stateOf } from '../tasks.ts';
 import { claimsIn, Role } from '../volumes/claims.ts';
 import { mountedBy, slotSpecOf } from '../volumes/data.ts';
@@ -80,6 +81,11 @@ export class Scheduler implements LoopTask {
       if (tx.isFull) break;
       const preassigned = this.#loads.get(task.nodeId);
       if (task.nodeId !== '' && !preassigned) continue;
+      const obstacle = restoreObstacle(tx, task);
+      if (obstacle !== undefined) {
+        explainWait(tx, task, now, obstacle);
+        continue;
+      }
       const avoided = displacedNode(tx, task);
       const candidates = preassigned
         ? [preassigned]

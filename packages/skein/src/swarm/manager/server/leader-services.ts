@@ -11,6 +11,7 @@ import { CertificateService, CertificateSigner } from '../ca/index.ts';
 import type { DataPathChanger } from '../data-path/index.ts';
 import { Dispatcher } from '../dispatcher/index.ts';
 import { LogBroker } from '../logbroker/index.ts';
+import type { RestoreWait } from '../restore-wait.ts';
 import type { ClusterLogs, HostWitness } from '../types.ts';
 import { authorization } from './authorization.ts';
 import { errorMapping } from './errors.ts';
@@ -35,6 +36,7 @@ export interface LeaderServicesOptions {
   readonly witness?: HostWitness | undefined;
   readonly quarantine?: Quarantine | undefined;
   readonly dataPath?: DataPathChanger | undefined;
+  readonly restoreWait?: RestoreWait | undefined;
   /** Without it, this manager accepts no others. */
   readonly managers?: ServiceImpl<typeof Managers> | undefined;
 }

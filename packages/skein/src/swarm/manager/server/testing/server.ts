@@ -1,6 +1,7 @@
 import type { Clock, Logger } from '../../../../base/index.ts';
 import type { NodeIdentity } from '../../../identity/index.ts';
 import type { Store } from '../../../store/types.ts';
+import type { RestoreWait } from '../../restore-wait.ts';
 import type { ClusterLogs, HostWitness } from '../../types.ts';
 import { commonServices } from '../common-services.ts';
 import { LeaderServices } from '../leader-services.ts';
@@ -16,6 +17,7 @@ export interface ManagerServerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly witness?: HostWitness | undefined;
+  readonly restoreWait?: RestoreWait;
   readonly limits?: ServerLimits | undefined;
 }
 
