@@ -389,7 +389,7 @@ for (const [engine, plugins, pauseMs] of [
 }
 
 test("reported statuses are written in batches; lower states and other nodes' tasks are not accepted", async (t) => {
-  const { clock, client, openSession, store, identity, failure } = await setUp(t);
+  const { clock, client, openSession, store, identity } = await setUp(t);
   const { sessionId } = await openSession();
   const remark = `${fewerNodes}why`;
   store.update((transaction) => {
@@ -418,10 +418,14 @@ test("reported statuses are written in batches; lower states and other nodes' ta
   const states = ['t1', 't2'].map((id) => store.view((transaction) => transaction.get('task', id))?.status?.state);
   assert.deepEqual(states, [TaskState.RUNNING, TaskState.READY]);
   assert.equal(store.view((transaction) => transaction.get('task', 't1'))?.status?.err, remark, 'of the scheduler');
-  assert.equal(
-    await failure(report('foreign', TaskState.RUNNING)),
-    rpc('PermissionDenied', 'cannot update a task not assigned this node'),
+  // A restored store may not have given the task to this node yet. An error would end each of the node's sessions.
+  const updates = ['foreign', 't2'].map((taskId) => ({ taskId, status: { state: TaskState.RUNNING } }));
+  await client.updateTaskStatus({ sessionId, updates });
+  await clock.advanceAsync(100);
+  const later = updates.map(
+    ({ taskId }) => store.view((transaction) => transaction.get('task', taskId))?.status?.state,
   );
+  assert.deepEqual(later, [TaskState.ASSIGNED, TaskState.RUNNING]);
 });
 
 test('a stopping manager sends a last message, ends the session and marks the node as disconnected', async (t) => {

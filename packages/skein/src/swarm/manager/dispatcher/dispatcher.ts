@@ -311,12 +311,10 @@ export class Dispatcher {
     const known = this.#options.store.view((transaction) =>
       request.updates.flatMap(({ taskId, status }) => {
         const task = transaction.get('task', taskId);
-        return task === undefined || status === undefined ? [] : [{ task, status }];
+        // A restored store may have the node's task on no node, or on another. After an error, the node would repeat it forever.
+        return task?.nodeId !== nodeId || status === undefined ? [] : [{ task, status }];
       }),
     );
-    if (known.some(({ task }) => task.nodeId !== nodeId)) {
-      throw new RpcError('PermissionDenied', 'cannot update a task not assigned this node');
-    }
     const now = this.#options.clock.date();
     const checked = known.map(({ task, status }) => ({ taskId: task.id, status: checkedStatus(status, now) }));
     for (const { taskId, status } of checked) this.#batch.add(taskId, status);
