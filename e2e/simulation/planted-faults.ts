@@ -28,7 +28,7 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   // Names and addresses do not outlast their daemon.
   reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
   names: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(0, 0);'],
-  addresses: [`${manager}/failover.ts`, 'TODO', ''],
+  addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
   // A move does not copy the last writes.
   database: [`${manager}/volumes/mover.ts`, 'await this.#untilStopped(move, signal);', ''],
   writers: ['skein/src/tasks/executor/exclusive-slots.ts', 'other of this.#runtime.running()', 'other of []'],
