@@ -1,8 +1,11 @@
 /** The product's swarm node, executor and networks in a simulated process, put together as `daemon/` does it. */
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, type Logger } from '../../packages/skein/src/base/index.ts';
-import { ClusterNetwork } from '../../packages/skein/src/net/cluster/cluster-network.ts';
+import { keeperFiles } from '../../packages/skein/src/daemon/keeper/files.ts';
+import { placeStore } from '../../packages/skein/src/daemon/keeper/place.ts';
+import { ClusterNetwork, type PlaceStore } from '../../packages/skein/src/net/cluster/index.ts';
 import { createDiscovery } from '../../packages/skein/src/net/discovery/discovery.ts';
 import { HostServers } from '../../packages/skein/src/net/discovery/name-server/host-servers.ts';
 import type { NodeNetworks } from '../../packages/skein/src/net/local/index.ts';
@@ -18,6 +21,7 @@ import { ContainerExecutor } from '../../packages/skein/src/tasks/executor/execu
 import { createBalancer } from './kernel/balancer.ts';
 import { inert, ownKernel } from './kernel/kernel.ts';
 import { runtime } from './kernel/runtime.ts';
+import { as } from './platform/process.ts';
 
 const namespaceDirectory = '/run/skein/netns';
 
@@ -52,8 +56,20 @@ function openNetworking(parts: AsyncDisposableStack, directory: string, logger: 
   return { ...below, namespaces, network };
 }
 
+/** The exec root is in memory: a full disk does not concern it, and it is lost with the kernel's namespaces. */
+function openPlaces(directory: string, logger: Logger): PlaceStore {
+  const [execRoot, isAfterBoot] = [join(directory, 'run'), ownKernel().namespaces.size === 0];
+  as(undefined, () => {
+    if (isAfterBoot) rmSync(execRoot, { recursive: true, force: true });
+    mkdirSync(keeperFiles(execRoot).directory, { recursive: true });
+  });
+  const { read, write } = placeStore({ execRoot, fastPath: 'off', logger });
+  return { read, write: (place) => as(undefined, () => write(place)) };
+}
+
 export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, logger: Logger): Promise<Daemon> {
   const [parts, kernel] = [new AsyncDisposableStack(), ownKernel()];
+  const places = openPlaces(directory, logger);
   const networking = openNetworking(parts, directory, logger);
   const { network, overlay, discovery, balancer } = networking;
   const withNetwork = [...kernel.containers.values()].filter(({ state }) => state !== 'exited');
@@ -68,6 +84,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
       addresses: { bind: addresses.listen.host, advertise: addresses.advertise.host, dataPath: addresses.dataPath },
       wireguardKeys,
       announcement: { meta: nodeId },
+      places,
     });
     view = cluster.view;
     const executor = new ContainerExecutor({

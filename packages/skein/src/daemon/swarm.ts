@@ -18,7 +18,7 @@ import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { dockerSocketPath, isLinked } from './docker-socket.ts';
-import { leavePlace, readHang } from './keeper/index.ts';
+import { placeStore, readHang } from './keeper/index.ts';
 import { defaultSocketPath } from './listen.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
@@ -83,7 +83,11 @@ export async function openSwarm(
   serveVolumes({ queries, runtime, mayOrder: (caller) => diagnosis.mayOrder(caller), logger: log('volumes') });
   const genericResources = settings['node-generic-resources'].map(parseGenericResource);
   const policyFeatures = policyPlugins(host, log('policy'));
-  const forKeeper = { execRoot: daemon.paths.execRoot, fastPath: settings['fast-path'], logger: log('keeper') };
+  const places = placeStore({
+    execRoot: daemon.paths.execRoot,
+    fastPath: settings['fast-path'],
+    logger: log('keeper'),
+  });
 
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys, identity }) => {
     const cluster = new ClusterNetwork({
@@ -93,7 +97,7 @@ export async function openSwarm(
       wireguardKeys,
       logger: log('gossip'),
       announcement: diagnosis.announcement(identity),
-      placeChanged: (place) => leavePlace(forKeeper, place),
+      places,
     });
     address = addresses.dataPath;
     diagnosis.join({ identity, network: cluster.view });

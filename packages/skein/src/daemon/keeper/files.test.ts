@@ -6,13 +6,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
+import { create } from '@bufbuild/protobuf';
 import { unixListener } from '@skein/netlink';
 import { pino } from 'pino';
 import { silentLogger } from '../../base/index.ts';
-import { DamagedState } from '../../base/state/index.ts';
+import { DamagedState, unfinishedSuffix } from '../../base/state/index.ts';
+import { SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { GossipPlace } from '../../net/cluster/index.ts';
 import { backlog, keeperFiles, readRecord, removeSocket } from './files.ts';
-import { leavePlace, readPlace } from './place.ts';
+import { placeStore, readPlace } from './place.ts';
 import { Refusals } from './refusals.ts';
 
 function newExecRoot(t: TestContext): string {
@@ -31,6 +33,7 @@ const place: GossipPlace = {
   managers: ['192.0.2.1'],
   meta: '',
   isRestarting: true,
+  resumption: { message: create(SessionMessageSchema, { node: { id: 'node' } }), peers: ['192.0.2.3'] },
 };
 
 test("a later build's record is read, and a missing or damaged one names no keeper", (t) => {
@@ -59,25 +62,43 @@ test("removing the socket leaves a name that another program's file has taken", 
 test('the place in the gossip keeps its keys, is private, and goes when there is nothing to follow', (t) => {
   const options = { execRoot: newExecRoot(t), fastPath: 'off', logger: silentLogger() } as const;
   for (const nowhere of [undefined, { ...place, managers: [] }]) {
-    leavePlace(options, place);
+    placeStore(options).write(place);
     const { writtenMs: _, ...stored } = readPlace(options.execRoot) ?? assert.fail();
     assert.deepEqual(stored, { ...place, fastPath: 'off' });
     assert.equal(lstatSync(keeperFiles(options.execRoot).place).mode & 0o077, 0);
-    leavePlace(options, nowhere);
+    placeStore(options).write(nowhere);
     assert.equal(readPlace(options.execRoot), undefined);
   }
 });
 
-test('a damaged place is reported, and one that cannot be written is only logged', (t) => {
+test('a place of 0.4.0 is read, and a place that cannot be replaced is removed', (t) => {
+  const execRoot = newExecRoot(t);
+  const store = placeStore({ execRoot, fastPath: 'off', logger: silentLogger() });
+  const { resumption: _, ...former } = place;
+  store.write(former);
+  assert.deepEqual([store.read()?.keys, store.read()?.resumption], [place.keys, undefined]);
+  mkdirSync(keeperFiles(execRoot).place + unfinishedSuffix);
+  store.write(place);
+  assert.equal(store.read(), undefined);
+});
+
+test('a damaged place stops the keeper but not the daemon, and one that cannot be written is only logged', (t) => {
   const execRoot = newExecRoot(t);
   const files = keeperFiles(execRoot);
   writeFileSync(files.place, '{"keys":');
   assert.throws(() => readPlace(execRoot), DamagedState);
+  const lines: string[] = [];
+  const store = placeStore({
+    execRoot,
+    fastPath: 'auto',
+    logger: pino({}, { write: (line: string) => lines.push(line) }),
+  });
+  assert.equal(store.read(), undefined);
+  assert.match(String(lines), /the gossip has to wait for a leader/);
 
   renameSync(files.directory, join(execRoot, 'moved'));
   writeFileSync(files.directory, '');
-  const lines: string[] = [];
-  leavePlace({ execRoot, fastPath: 'auto', logger: pino({}, { write: (line: string) => lines.push(line) }) }, place);
+  store.write(place);
   assert.match(String(lines), /the keeper will not be able to follow the gossip/);
 });
 

@@ -11,4 +11,4 @@ export { keeperFiles, readRecord as readKeeperRecord } from './files.ts';
 export { readHang } from './hang.ts';
 export { Keeper } from './keeper.ts';
 export { renewSocketMounts } from './mounts.ts';
-export { leavePlace } from './place.ts';
+export { placeStore } from './place.ts';

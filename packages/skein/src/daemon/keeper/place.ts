@@ -1,9 +1,11 @@
-/** The file in which the daemon leaves its place in the gossip to the keeper. It has the network keys, as the kernel does. */
+/** The file in which the daemon leaves its place in the gossip to the keeper and the next daemon. It has the network keys, as the kernel does. */
 import { rmSync } from 'node:fs';
+import { fromBinary, toBinary } from '@bufbuild/protobuf';
 import * as z from 'zod';
 import { errorText, type Logger } from '../../base/index.ts';
 import { json, readStored, writeCache } from '../../base/state/index.ts';
-import type { GossipPlace } from '../../net/cluster/index.ts';
+import { SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { GossipPlace, PlaceStore } from '../../net/cluster/index.ts';
 import { keeperFiles } from './files.ts';
 
 const key = z.object({
@@ -12,6 +14,7 @@ const key = z.object({
   lamportTime: z.string().transform(BigInt),
 });
 const end = z.object({ vtep: z.string(), dataPathPort: z.number(), pathMtu: z.number().optional() });
+const message = z.base64().transform((text) => fromBinary(SessionMessageSchema, Buffer.from(text, 'base64')));
 const shape = z.object({
   addresses: z.object({ bind: z.string(), advertise: z.string(), dataPath: z.string() }),
   dataPathPort: z.number(),
@@ -21,6 +24,7 @@ const shape = z.object({
   managers: z.array(z.string()),
   meta: z.string(),
   isRestarting: z.boolean(),
+  resumption: z.object({ message, peers: z.array(z.string()) }).optional(),
   fastPath: z.enum(['auto', 'off', 'clsact']),
   /** By `monotonicMs`. */
   writtenMs: z.number(),
@@ -35,23 +39,52 @@ export const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_
 export const readPlace = (execRoot: string): StoredPlace | undefined =>
   readStored(keeperFiles(execRoot).place, json(shape), 'start the daemon');
 
-/** Logs a failure, because the daemon works without a keeper. @param place undefined outside of the gossip. */
-export function leavePlace(
-  { execRoot, fastPath, logger }: { execRoot: string; fastPath: StoredPlace['fastPath']; logger: Logger },
-  place: GossipPlace | undefined,
-): void {
+/** Logs failures, because the daemon works without the file. */
+export function placeStore(options: {
+  execRoot: string;
+  fastPath: StoredPlace['fastPath'];
+  logger: Logger;
+}): PlaceStore {
+  const { execRoot, fastPath, logger } = options;
   const path = keeperFiles(execRoot).place;
-  try {
-    // Without the only manager, no task starts anywhere, so there is nothing to follow.
-    if (place === undefined || place.managers.length === 0) {
-      rmSync(path, { force: true });
-      return;
+  const orLog = <T>(consequence: string, action: () => T): T | undefined => {
+    try {
+      return action();
+    } catch (error) {
+      logger.warn({ path, error: errorText(error) }, consequence);
+      return undefined;
     }
-    const keys = place.keys.map(({ subsystem, key, lamportTime }) => {
-      return { subsystem, key: Buffer.from(key).toString('base64'), lamportTime: String(lamportTime) };
-    });
-    writeCache(path, JSON.stringify({ ...place, keys, fastPath, writtenMs: monotonicMs() }));
+  };
+  return {
+    read: () => orLog('the gossip has to wait for a leader', () => readPlace(execRoot)),
+    write: (place) =>
+      orLog('the keeper will not be able to follow the gossip', () => {
+        // An only manager leads whenever its daemon runs. Without it no task starts anywhere, so there is nothing to follow.
+        if (place === undefined || place.managers.length === 0) rmSync(path, { force: true });
+        else replaceOrRemove(path, JSON.stringify({ ...encoded(place), fastPath, writtenMs: monotonicMs() }));
+      }),
+  };
+}
+
+/** An outdated place could lead the networks back to a former data path. */
+function replaceOrRemove(path: string, content: string): void {
+  try {
+    writeCache(path, content);
   } catch (error) {
-    logger.warn({ path, error: errorText(error) }, 'the keeper will not be able to follow the gossip');
+    rmSync(path, { force: true });
+    throw error;
   }
+}
+
+function encoded({ keys, resumption, ...rest }: GossipPlace): object {
+  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
+  return {
+    ...rest,
+    keys: keys.map(({ subsystem, key, lamportTime }) => ({
+      subsystem,
+      key: text(key),
+      lamportTime: String(lamportTime),
+    })),
+    resumption: resumption && { ...resumption, message: text(toBinary(SessionMessageSchema, resumption.message)) },
+  };
 }

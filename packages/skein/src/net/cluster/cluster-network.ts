@@ -1,8 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { create } from '@bufbuild/protobuf';
 import { type NetworkDB, parseAddress } from '@skein/gossip';
-import { errorText, type Logger, SkeinError } from '../../base/index.ts';
-import { DataPathChange_Phase as Phase } from '../../base/swarmkit/gen/objects_pb.js';
+import { errorText, everyTick, type Logger, SkeinError } from '../../base/index.ts';
+import { SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { type Node, DataPathChange_Phase as Phase } from '../../base/swarmkit/gen/objects_pb.js';
+import type { WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
 import type { LoadBalancer } from '../balancer/types.ts';
 import type { Discovery } from '../discovery/types.ts';
 import type { ClusterAttachment, OverlayDriver } from '../overlay/types.ts';
@@ -19,16 +22,14 @@ import {
   type GossipAnnouncement,
   type GossipPlace,
   gossipPort,
+  type PlaceStore,
 } from './gossip.ts';
 import { Gossips } from './gossips.ts';
 
 /** UDP port of VXLAN unless the cluster sets another (RFC 7348). */
 export const defaultDataPathPort = 4789;
-
-/** A manager as the dispatcher lists it (swarmkit WeightedPeer). */
-export interface ManagerPeer {
-  readonly peer?: { readonly nodeId: string; readonly addr: string } | undefined;
-}
+/** How often the stored peers are compared with the gossip's. */
+const peersCheckMs = 10_000;
 
 /** Where this node keeps its key for WireGuard. */
 export interface WireguardKeyStore {
@@ -39,7 +40,7 @@ export interface WireguardKeyStore {
 }
 
 /**
- * This host's membership in the cluster's gossip. It starts with the first keys from the manager, and follows the
+ * This host's membership in the cluster's gossip. It starts with the first keys from the leader, or with `resume`. It follows the
  * rotation of the keys, the list of managers and the data path. The overlay driver, DNS and the load balancer share the gossip.
  */
 export class ClusterNetwork implements AsyncDisposable {
@@ -60,13 +61,18 @@ export class ClusterNetwork implements AsyncDisposable {
   #plan: DataPathPlan;
   /** Why this host does not have its data path. */
   #pathError: unknown;
-  readonly #placeChanged: (place: GossipPlace | undefined) => void;
+  readonly #places: PlaceStore | undefined;
   #keys: readonly ClusterKey[] = [];
-  #keyTimes = '';
+  /** The keys are those of an earlier daemon, and no leader has sent any yet. */
+  #isResumed = false;
+  #node: Node | undefined;
+  /** As in `Resumption`. */
+  #peers: readonly string[] = [];
+  #peersCheck: Disposable | undefined;
   #isRestarting = false;
-  #managers: readonly ManagerPeer[] = [];
+  #managers: readonly WeightedPeer[] = [];
   #joined = Promise.withResolvers<void>();
-  #nodePort = defaultDataPathPort;
+  #gotKeys = Promise.withResolvers<void>();
 
   constructor(options: {
     nodeId: string;
@@ -78,8 +84,7 @@ export class ClusterNetwork implements AsyncDisposable {
     namespaces: ContainerNamespaces;
     logger: Logger;
     announcement?: GossipAnnouncement;
-    /** Called with undefined when the host leaves the swarm. */
-    placeChanged?: (place: GossipPlace | undefined) => void;
+    places?: PlaceStore;
   }) {
     this.#nodeId = options.nodeId;
     this.#hostAddresses = options.addresses;
@@ -92,30 +97,34 @@ export class ClusterNetwork implements AsyncDisposable {
     this.#balancer = options.balancer;
     this.#logger = options.logger;
     this.#announcement = options.announcement ?? {};
-    this.#placeChanged = options.placeChanged ?? (() => undefined);
+    this.#places = options.places;
     this.#entrance = new IngressEntrance({ ...options, joined: (signal) => this.joined(signal) });
   }
 
-  /** Resolves once the host has joined the gossip. @throws SkeinError Unavailable if `signal` aborts earlier. */
-  async joined(signal: AbortSignal): Promise<void> {
+  /**
+   * Resolves once the host has joined the gossip. @throws SkeinError Unavailable if `signal` aborts earlier.
+   * @param needsLeader a resumed gossip is not enough.
+   */
+  async joined(signal: AbortSignal, { needsLeader = false } = {}): Promise<void> {
     const aborted = Promise.withResolvers<never>();
     const abort = (): void => {
       const why = errorText(this.#pathError ?? 'no network keys from a manager yet');
-      const message = `the node is not in the cluster's gossip: ${why}`;
+      const message = this.#isResumed ? why : `the node is not in the cluster's gossip: ${why}`;
       aborted.reject(new SkeinError('Unavailable', message, { cause: signal.reason }));
     };
     if (signal.aborted) abort();
     signal.addEventListener('abort', abort, { once: true });
     try {
-      await Promise.race([this.#joined.promise, aborted.promise]);
+      await Promise.race([(needsLeader ? this.#gotKeys : this.#joined).promise, aborted.promise]);
     } finally {
       signal.removeEventListener('abort', abort);
     }
   }
 
-  /** Applies the manager's settings for this node. @param dataPathPort UDP port of VXLAN; 0 = 4789. */
-  async configure(dataPathPort: number, attachments: readonly NodeAttachment[]): Promise<void> {
-    this.#nodePort = dataPathPort || defaultDataPathPort;
+  /** Applies the manager's settings for this node. */
+  async configure(node: Node, attachments: readonly NodeAttachment[]): Promise<void> {
+    this.#node = node;
+    this.#tellPlace();
     // On the ingress network, the entrance to the routing mesh has the address.
     const others = attachments.filter(({ network }) => !network.ingress);
     await this.#overlay.setLoadBalancerAddresses(new Map(others.map((each) => [each.network.id, each])));
@@ -123,7 +132,7 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 
   /** From now on, the gossip finds its peers through the other managers' hosts. Does not wait for them: some may be dead. */
-  setManagers(managers: readonly ManagerPeer[]): void {
+  setManagers(managers: readonly WeightedPeer[]): void {
     const before = this.#managerHosts();
     this.#managers = managers;
     const hosts = this.#managerHosts();
@@ -140,7 +149,8 @@ export class ClusterNetwork implements AsyncDisposable {
    * @throws SkeinError FailedPrecondition if this host cannot have the path.
    */
   async setDataPath(settings: DataPathSettings): Promise<void> {
-    const plan = new DataPathPlan(this.#nodeId, this.#hostAddresses, settings, this.#nodePort);
+    const nodePort = this.#node?.vxlanUdpPort || defaultDataPathPort;
+    const plan = new DataPathPlan(this.#nodeId, this.#hostAddresses, settings, nodePort);
     const { id, phase } = plan.change ?? {};
     if (phase !== undefined)
       this.#logger.info({ change: id, phase: Phase[phase] }, 'following a change of the data path');
@@ -163,28 +173,52 @@ export class ClusterNetwork implements AsyncDisposable {
     }
   }
 
-  /** Takes new keys. The first ones start the gossip. @throws Error unless there are three keys for each subsystem. */
+  /** Takes the leader's keys, and starts the gossip unless it runs. @throws Error unless each subsystem has three keys. */
   async setKeys(keys: readonly ClusterKey[]): Promise<void> {
-    const times = keysFor('networking:gossip', keys)
-      .map((key) => key.lamportTime)
-      .join();
-    await this.#overlay.setEncryptionKeys(keysFor('networking:ipsec', keys));
-    if (times === this.#keyTimes) return;
-    this.#keys = keys;
+    const wasResumed = this.#isResumed;
+    this.#isResumed = false;
+    await this.#useKeys(keys);
+    // The stored keys may have been too old for the others.
+    if (wasResumed) void this.#bootstrap();
+    this.#gotKeys.resolve();
+  }
+
+  /**
+   * Joins the gossip with what the leader told an earlier daemon of this node. Call it only before the leader's first message.
+   * @param configure applies the node's object. @returns false if nothing is stored for this node.
+   */
+  async resume(configure: (node: Node) => Promise<void>): Promise<boolean> {
+    const { keys = [], resumption } = this.#places?.read() ?? {};
+    if (resumption?.message.node?.id !== this.#nodeId) return false;
+    const { message, peers } = resumption;
+    [this.#managers, this.#peers] = [message.managers, peers];
+    await configure(resumption.message.node);
+    await this.setDataPath(message);
+    this.#isResumed = true;
+    await this.#useKeys(keys);
+    return true;
+  }
+
+  async #useKeys(keys: readonly ClusterKey[]): Promise<void> {
     this.#gossips.setKeys(keys);
+    await this.#overlay.setEncryptionKeys(keysFor('networking:ipsec', keys));
+    this.#keys = keys;
     if (!this.#gossips.current) await this.#start();
-    this.#keyTimes = times;
     this.#tellPlace();
+    this.#peersCheck ??= everyTick(peersCheckMs, () => {
+      if (this.#currentPeers().join() !== this.#peers.join()) this.#tellPlace();
+    });
   }
 
   /** Leaves the swarm. Removes the entrance to the routing mesh, and docker_gwbridge unless containers use it. */
   async leave(): Promise<void> {
-    this.#placeChanged(undefined);
+    this.#stopPeersCheck();
+    this.#places?.write(undefined);
     await this.#entrance.remove();
     const gossip = this.#gossips.current;
     await using _gossips = this.#takeGossips();
-    this.#keyTimes = '';
     this.#joined = Promise.withResolvers<void>();
+    this.#gotKeys = Promise.withResolvers<void>();
     this.#discovery.leaveCluster();
     this.#balancer.leaveCluster();
     try {
@@ -204,6 +238,7 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#stopPeersCheck();
     await this.#entrance[Symbol.asyncDispose]();
     await this.#takeGossips().disposeAsync();
   }
@@ -230,14 +265,31 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 
   #tellPlace(): void {
-    if (this.#gossips.current) this.#placeChanged(this.#place());
+    if (!this.#gossips.current) return;
+    this.#peers = this.#currentPeers();
+    const { tunnel, dataPath, dataPathChange } = this.#plan.settings;
+    const told = { node: this.#node, managers: [...this.#managers], tunnel, dataPath, dataPathChange };
+    const resumption = { message: create(SessionMessageSchema, told), peers: this.#peers };
+    this.#places?.write({ ...this.#place(), resumption });
+  }
+
+  /** A resumed gossip may not have found the others yet, and must not forget where they are. */
+  #currentPeers(): readonly string[] {
+    return this.#isResumed ? this.#peers : this.#gossips.peerHosts();
+  }
+
+  #stopPeersCheck(): void {
+    this.#peersCheck?.[Symbol.dispose]();
+    this.#peersCheck = undefined;
   }
 
   async #start(): Promise<void> {
     const plan = this.#plan;
     try {
       this.#gossips.current = await this.#gossipOn(plan, plan.paths.gossip);
-      await this.#bootstrap();
+      const bootstrap = this.#bootstrap();
+      // If no stored host answers, the attempts take ten seconds, and the leader's first message would wait for them.
+      if (!this.#isResumed) await bootstrap;
       await this.#join(plan, this.#gossips.current);
       this.#joined.resolve();
     } catch (error) {
@@ -315,13 +367,13 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 
   async #bootstrap(): Promise<void> {
-    const managers = this.#managerHosts();
-    if (!this.#gossips.current || managers.length === 0) return;
+    const hosts = [...this.#managerHosts(), ...(this.#isResumed ? this.#peers : [])];
+    if (!this.#gossips.current || hosts.length === 0) return;
     try {
-      await this.#gossips.current.bootstrap(managers);
+      await this.#gossips.current.bootstrap(hosts);
     } catch (error) {
       // Gossip keeps trying on its own. The log tells the user why there are no peers yet.
-      this.#logger.warn({ err: error, managers }, 'no manager answers gossip yet; retrying');
+      this.#logger.warn({ err: error, hosts }, 'no manager answers gossip yet; retrying');
     }
   }
 }

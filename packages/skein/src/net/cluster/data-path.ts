@@ -52,6 +52,7 @@ export function pathsOf(steady: Path, change: DataPathChange | undefined): Paths
 
 /** This host on the swarm's paths. */
 export class DataPathPlan {
+  readonly settings: DataPathSettings;
   readonly paths: Paths;
   readonly change: DataPathChange | undefined;
   readonly #nodeId: string;
@@ -62,6 +63,7 @@ export class DataPathPlan {
   /** @param nodePort from this node's object. Managers of dockerd and of earlier releases send no other. */
   constructor(nodeId: string, hostAddresses: ClusterAddresses, settings: DataPathSettings, nodePort: number) {
     const { tunnel, dataPath = { wireguard: tunnel.length > 0, port: nodePort, mtu: 0 }, dataPathChange } = settings;
+    this.settings = settings;
     this.#nodeId = nodeId;
     this.#hostAddresses = hostAddresses;
     this.#tunnel = new Map(tunnel.map((node) => [node.nodeId, node]));

@@ -8,6 +8,7 @@ import {
 } from '@skein/gossip';
 import { dialTcpIn, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
 import { errorText, type Logger, towardsTick } from '../../base/index.ts';
+import type { SessionMessage } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { TunnelEnds } from '../overlay/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
 
@@ -40,6 +41,23 @@ export interface GossipPlace {
   readonly meta: string;
   /** The daemon has announced its restart. */
   readonly isRestarting: boolean;
+  /** For the next daemon. Releases up to 0.4.0 leave none. */
+  readonly resumption?: Resumption | undefined;
+}
+
+/** What a restarted daemon needs beside the keys to resume the gossip, which means to join it without a leader. */
+export interface Resumption {
+  /** The node, the managers and the data path, as the leader sent them last. */
+  readonly message: SessionMessage;
+  /** Hosts of some other nodes, because all managers may be down. */
+  readonly peers: readonly string[];
+}
+
+/** Keeps this host's place in the gossip for the next process. Neither method throws. */
+export interface PlaceStore {
+  read(): GossipPlace | undefined;
+  /** @param place undefined when the host leaves the swarm. */
+  write(place: GossipPlace | undefined): void;
 }
 
 /** @returns all keys of the gossip, and the one that encrypts. */

@@ -1,7 +1,10 @@
-import type { NetworkDB } from '@skein/gossip';
+import { type NetworkDB, parseAddress } from '@skein/gossip';
 import type { ClusterKey } from './cluster-keys.ts';
 import type { Path } from './data-path.ts';
-import { gossipKeys } from './gossip.ts';
+import { gossipKeys, gossipPort } from './gossip.ts';
+
+/** One host that answers is enough to join the gossip. */
+const maxPeerHosts = 16;
 
 /** This host's running gossip. There is a second one while the gossip moves to another path. */
 export class Gossips {
@@ -31,6 +34,16 @@ export class Gossips {
   setKeys(keys: readonly ClusterKey[]): void {
     const { keys: all, primary } = gossipKeys(keys);
     for (const gossip of this.#running.values()) gossip.setKeys(all, primary);
+  }
+
+  /** @returns hosts through which a restarted daemon can join. Living ones come first, and failed ones may return. */
+  peerHosts(): string[] {
+    const peers = this.current?.peers() ?? [];
+    const hostsIn = (...states: string[]): string[] =>
+      peers
+        .flatMap(({ address, state }) => (states.includes(state) ? parseAddress(address, gossipPort).host : []))
+        .sort();
+    return [...new Set([...hostsIn('alive', 'suspect'), ...hostsIn('failed')])].slice(0, maxPeerHosts).sort();
   }
 
   /** @returns a function that ends the calls. */

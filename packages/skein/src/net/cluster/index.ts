@@ -3,4 +3,4 @@
 export { ClusterNetwork, defaultDataPathPort } from './cluster-network.ts';
 export type { ClusterView, GossipReport } from './cluster-view.ts';
 export type { DataPathSettings } from './data-path.ts';
-export type { GossipAnnouncement, GossipPlace } from './gossip.ts';
+export type { GossipAnnouncement, GossipPlace, PlaceStore } from './gossip.ts';

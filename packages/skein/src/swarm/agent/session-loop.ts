@@ -28,6 +28,10 @@ const stableMs = 5_000;
 const checkPeriodMs = 20_000;
 /** A user's command waits this long for a session: enough for an election. With a call, that is dockerd's 20 s. */
 const sessionWaitMs = 15_000;
+/** A leader gets this long for its first message. After that, the host resumes the gossip with what it has stored. */
+const resumeAfterMs = 3_000;
+/** How a manager refuses a node that is not in the swarm (swarmkit ca/auth.go and manager/dispatcher). */
+const removal = /was removed from swarm|node not found/;
 
 /** A manager signs its own certificate. */
 const expired =
@@ -71,6 +75,7 @@ export class SessionLoop {
   /** Resolves at the next change of the connection. */
   #nextChange = Promise.withResolvers<void>();
   #hasEnded = false;
+  #isRemoved = false;
   /** A renewal waits for them. BOUNDED by the containers of this host. */
   readonly #calls = new Set<Promise<unknown>>();
 
@@ -116,6 +121,7 @@ export class SessionLoop {
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { managers, identity, clock } = this.#options;
+    const resuming = this.#resumeWithoutLeader(signal);
     for (let [failures, rounds] = [0, 0]; !signal.aborted; ) {
       const began = clock.elapsed();
       try {
@@ -132,10 +138,20 @@ export class SessionLoop {
     }
     this.#hasEnded = true;
     this.#enter({ state: 'disconnected', error: this.error });
+    await resuming;
+  }
+
+  /** A removed node stays out, because the addresses of its tasks may have other owners. */
+  async #resumeWithoutLeader(signal: AbortSignal): Promise<void> {
+    for (let pauseMs = resumeAfterMs; ; pauseMs = checkPeriodMs) {
+      await delay(this.#options.clock, pauseMs, signal).catch(() => {});
+      if (signal.aborted || this.#isRemoved || (await this.#options.settings.resume())) return;
+    }
   }
 
   /** A manager may be away for hours, and is tried every few seconds. */
   #disconnected(error: string): void {
+    this.#isRemoved ||= removal.test(error);
     this.#repeats.warn(error, { error }, 'no session with a manager');
     this.#enter({ state: 'disconnected', error });
   }

@@ -26,7 +26,8 @@ export class SessionSettings {
   #appliedManagers = '';
   #appliedNode: Node | undefined;
   #appliedPath: SessionMessage | undefined;
-  #appliedKeys = '';
+  #appliedKeys: readonly EncryptionKey[] = [];
+  #hasMessage = false;
   /** The last message, if the executor could not apply all of it. */
   #unapplied: SessionMessage | undefined;
   /** Messages are applied one after the other. */
@@ -46,6 +47,19 @@ export class SessionSettings {
     return this.#queue.run(() => this.#apply(message));
   }
 
+  /** Lets the executor continue with the settings of an earlier daemon, unless a message has come. @returns false if that fails. */
+  resume(): Promise<boolean> {
+    return this.#queue.run(async () => {
+      try {
+        if (!this.#hasMessage) await this.#options.executor.resume?.();
+        return true;
+      } catch (error) {
+        this.#options.logger.error({ err: error }, 'could not resume the gossip; retrying');
+        return false;
+      }
+    });
+  }
+
   /** Applies the last message again if part of it failed. */
   retry(): Promise<void> {
     return this.#queue.run(async () => {
@@ -58,6 +72,7 @@ export class SessionSettings {
    * path, the keys have to wait: they start the gossip, which uses it.
    */
   async #apply(message: SessionMessage): Promise<void> {
+    this.#hasMessage = true;
     const hasManagers = await this.#applyManagers(message);
     const hasNode = message.node === undefined || (await this.#applyNode(message.node));
     if (message.rootCa.length > 0) {
@@ -113,12 +128,11 @@ export class SessionSettings {
     return isDone;
   }
 
-  /** A key set is new if its Lamport times are. */
+  /** A restored manager may give new keys the Lamport times of former ones. */
   async #applyKeys(keys: readonly EncryptionKey[]): Promise<boolean> {
-    const wanted = keys.map(({ subsystem, lamportTime }) => `${subsystem}@${lamportTime}`).join(' ');
-    if (keys.length === 0 || wanted === this.#appliedKeys) return true;
+    if (keys.length === 0 || isDeepStrictEqual(keys, this.#appliedKeys)) return true;
     const isDone = await this.#attempt('network keys', () => this.#options.executor.setNetworkKeys(keys));
-    if (isDone) this.#appliedKeys = wanted;
+    if (isDone) this.#appliedKeys = keys;
     return isDone;
   }
 

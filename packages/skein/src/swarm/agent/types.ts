@@ -120,6 +120,8 @@ export interface Executor {
   setDataPath(settings: Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dataPathChange'>): Promise<void>;
   /** Applies a new key set: three gossip keys and three IPsec keys. */
   setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void>;
+  /** Joins the gossip with the settings that an earlier daemon got. Only before the first Session message. */
+  resume?(): Promise<void>;
   /** Resolves when the rules are in force. undefined: the manager does not know policy. */
   setPolicy?(rules: PolicyRules | undefined): Promise<void>;
   /** @returns whether the daemon is stopping in order to restart. The agent then tells the manager when it closes. */

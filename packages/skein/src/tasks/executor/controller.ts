@@ -97,8 +97,8 @@ export interface ControllerContext {
   readonly repeats: RepeatedMessages;
   /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
   readonly admit?: () => void;
-  /** Resolves once the host has joined the cluster's gossip. */
-  readonly joined: (signal: AbortSignal) => Promise<void>;
+  /** Resolves once the host has joined the cluster's gossip. @param options.needsLeader with a leader's keys, not with stored ones. */
+  readonly joined: (signal: AbortSignal, options?: { needsLeader: boolean }) => Promise<void>;
 }
 
 /** Runs one task as a container. TaskController documents the steps. */
@@ -318,7 +318,9 @@ export class ContainerController implements TaskController {
   async #networkUp(signal: AbortSignal): Promise<StartNetwork> {
     const { network, joined } = this.#context;
     if (usesHostNetwork(this.#task)) return network.hostNetwork(hostConfig(this.#spec(), this.#template()));
-    await joined(AbortSignal.any([signal, AbortSignal.timeout(joinTimeoutMs)]));
+    // A stored task that has not started yet may have been replaced while the daemon was away.
+    const needsLeader = !(this.#exists() && this.#context.runtime.state(this.containerId).Running);
+    await joined(AbortSignal.any([signal, AbortSignal.timeout(joinTimeoutMs)]), { needsLeader });
     const start = await network.up(this.#networkSpec()).catch((error: unknown) => {
       // A range may have a single address, which the old task frees when it has stopped.
       const isFull = error instanceof SkeinError && error.code === 'ResourceExhausted';

@@ -39,6 +39,11 @@ export class ExclusiveSlots {
     this.#tasks.delete(containerIdOf(task.id));
   }
 
+  /** @returns whether the container of a task runs that this host does not manage. */
+  hasUnknownTasks(): boolean {
+    return this.#runtime.running().some(({ id, labels }) => taskLabel.taskId in labels && !this.#tasks.has(id));
+  }
+
   /**
    * Runs `start`, which starts the task's container, unless another container of its slot runs.
    * @throws TemporaryError that names the other task.

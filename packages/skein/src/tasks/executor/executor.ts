@@ -143,7 +143,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     const attachments = node.attachments.flatMap(({ network, addresses: [address] }) =>
       network && address && isOverlay(network) ? [{ network: overlayNetworkOf(network), address }] : [],
     );
-    await this.#options.cluster.configure(node.vxlanUdpPort, attachments);
+    await this.#options.cluster.configure(node, attachments);
   }
 
   async setManagers(managers: readonly WeightedPeer[]): Promise<void> {
@@ -160,6 +160,14 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
 
   async setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void> {
     await this.#options.cluster.setKeys(keys);
+  }
+
+  async resume(): Promise<void> {
+    const { cluster, logger } = this.#options;
+    // The records of the earlier daemon end when this one joins, and only a task's controller publishes them again.
+    if (this.#slots.hasUnknownTasks())
+      logger.warn('the gossip waits for a leader, because a running task is not stored');
+    else if (await cluster.resume((node) => this.configure(node))) logger.info('resumed the gossip without a leader');
   }
 
   async setPolicy(rules: PolicyRules | undefined): Promise<void> {
@@ -202,7 +210,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       logger: this.#options.logger,
       repeats: this.#repeats,
       admit,
-      joined: (signal) => this.#options.cluster.joined(signal),
+      joined: (signal, options) => this.#options.cluster.joined(signal, options),
     });
   }
 }

@@ -1,0 +1,109 @@
+/** Daemons restart while no manager leads. node1 is the only manager, and each host has a task of the service `client`. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { clone } from '@bufbuild/protobuf';
+import { ClusterSchema } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { rotateKeys } from '../../packages/skein/src/swarm/manager/keymanager.ts';
+import type { Store } from '../../packages/skein/src/swarm/store/index.ts';
+import type { Host } from './host.ts';
+import { wrongPeers } from './rules/peers.ts';
+import { reached } from './rules/reach.ts';
+import type { Plan } from './scenario.ts';
+import type { World } from './world.ts';
+
+const rule = 'a restarted daemon needs no leader';
+const planned = 'the story goes as planned';
+
+const clientOn = ({ kernel }: Host) => kernel.running().find(({ service }) => service === 'client');
+const addressOf = (host: Host): string | undefined => clientOn(host)?.namespace?.links[0]?.address;
+
+/** @returns what is wrong, unless the virtual IP on `host` leads to the tasks on `servers`, and to no other. */
+function wrongTasks(host: Host, servers: readonly Host[]): string | false {
+  const client = clientOn(host);
+  const [virtualIp = ''] = client?.namespace?.resolve?.('client') ?? [];
+  const found = [...(client?.namespace?.virtualIps.get(virtualIp) ?? [])].sort().join();
+  const wanted = servers.map(addressOf).sort().join();
+  if (!client || found !== wanted)
+    return `the virtual IP on ${host.name} leads to ${found || 'no task'}, not ${wanted}`;
+  return reached(client, 'client', virtualIp).length < servers.length && `${host.name} does not reach all of ${wanted}`;
+}
+
+async function expectTasks(world: World, hosts: readonly Host[]): Promise<void> {
+  world.check(rule, await world.until(() => hosts.map((host) => wrongTasks(host, hosts)).find(Boolean), 15_000));
+}
+
+const isInGossip = ({ daemon }: Host): boolean => daemon?.view()?.report() !== undefined;
+
+/** All workers restart at once, so none can introduce itself to another. Then one of them dies. */
+const deathAfterRestarts = (wireguard: boolean): Plan => ({
+  hosts: 4,
+  managers: 1,
+  async story(world, user) {
+    const [manager, first, second, victim] = world.hosts as [Host, Host, Host, Host];
+    if (wireguard)
+      await user.ask('swarm update --data-path wireguard', (control) =>
+        control.changeNetwork({ wireguard, port: 4790, addressPools: [] }),
+      );
+    await sleep(40_000);
+    world.check(planned, first.machine.tunnels.size !== Number(wireguard) && 'node2 has another data path');
+    using _off = manager.trouble('host');
+    manager.cutPower(150_000);
+    for (const host of [first, second, victim]) host.kill(1_000);
+    await sleep(2_000);
+    await expectTasks(world, [first, second, victim]);
+    using _dead = victim.trouble('host');
+    victim.cutPower(130_000);
+    await expectTasks(world, [first, second]);
+    // The records of the former daemons have expired by then.
+    await sleep(90_000);
+    await expectTasks(world, [first, second]);
+    world.check(planned, manager.machine.isOn && 'node1 is back');
+    await sleep(60_000);
+  },
+});
+
+export const storiesOfRestarts: Record<string, Plan> = {
+  'death-after-restarts-without-a-manager': deathAfterRestarts(false),
+  'death-after-restarts-without-a-manager-in-wireguard': deathAfterRestarts(true),
+
+  'restart-with-outdated-keys': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      const [manager, , host] = world.hosts as [Host, Host, Host];
+      host.kill(30_000);
+      for (let left = 3; left > 0; left--) {
+        await user.ask('the keys are rotated', ({ store }) =>
+          (store as Store).update((tx) => {
+            for (const cluster of tx.list('cluster').map((each) => clone(ClusterSchema, each))) {
+              rotateKeys(cluster);
+              tx.update('cluster', cluster);
+            }
+          }),
+        );
+        await sleep(5_000);
+      }
+      manager.kill(45_000);
+      await sleep(40_000);
+      world.check(rule, !isInGossip(host) && 'node3 has not resumed the gossip');
+      world.check(planned, host.daemon?.view()?.report()?.peers.length !== 0 && 'node3 has peers');
+      const wrong = () => world.hosts.map((each) => wrongPeers(world, each)).find(Boolean);
+      world.check("the leader's keys replace the stored ones", await world.until(wrong, 30_000));
+    },
+  },
+
+  'restart-of-a-removed-node': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      const host = world.hosts[2] as Host;
+      using _removed = host.trouble('user');
+      host.kill(20_000);
+      await user.ask('node rm --force node3', (control) => control.removeNode(host.nodeId, true));
+      await sleep(50_000);
+      world.check(planned, !host.daemon && 'node3 has no daemon');
+      world.check('a removed node stays out of the gossip', isInGossip(host) && 'node3 has resumed it');
+      await user.attempt('node3 leaves', () => host.call((node) => node.leave(true)));
+      await user.insist(() => user.join(host, 'worker'));
+    },
+  },
+};
