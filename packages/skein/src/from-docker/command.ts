@@ -22,7 +22,7 @@ import { counted, printPlan, printWayBack } from './report.ts';
 import { checkWayBack } from './return-plan.ts';
 import { stepsToDockerd } from './steps-to-dockerd.ts';
 import { stepsToSkein, stopDockerd, stopStandalone } from './steps-to-skein.ts';
-import { checkChange, checkSchedules, checkSwarm, checkWaiting } from './swarm-checks.ts';
+import { checkChange, checkComposeServices, checkSchedules, checkSwarm, checkWaiting } from './swarm-checks.ts';
 import { Terminal } from './terminal.ts';
 
 const path = 'skein migrate';
@@ -211,7 +211,9 @@ async function undo(request: Request, migration: Migration): Promise<void> {
     );
     const findings = [
       ...(state ? checkChange(state) : []),
-      ...(state?.objects ? [...checkSchedules(state.objects), ...checkWaiting(state.objects)] : []),
+      ...[checkSchedules, checkWaiting, checkComposeServices].flatMap((check) =>
+        state?.objects ? check(state.objects) : [],
+      ),
       ...ofObjects.filter((each) => !('key' in each && chosen.includes(each.key))),
     ];
     printWayBack(terminal, state, isAsked ? await containersOf(migration.engine('skeind')) : [], findings);

@@ -5,7 +5,8 @@ import { ClusterSchema, NetworkSchema, SecretSchema, ServiceSchema } from '../ba
 import type { ContainerSpecSchema } from '../base/swarmkit/gen/specs_pb.js';
 import { Mount_Type, UpdateStatus_UpdateState } from '../base/swarmkit/gen/types_pb.js';
 import type { SwarmObjects } from './swarm/index.ts';
-import { checkSchedules, checkSwarm, checkUpdates, checkWaiting } from './swarm-checks.ts';
+import { unsupportedByDocker } from './swarm/way-back.ts';
+import { checkComposeServices, checkSchedules, checkSwarm, checkUpdates, checkWaiting } from './swarm-checks.ts';
 
 const empty: SwarmObjects = {
   clusters: [],
@@ -67,6 +68,32 @@ test('the way back warns of each scheduled job', () => {
   assert.equal(findings.length, 1);
   assert.equal(findings[0]?.blocks, false);
   assert.match(findings[0]?.text ?? '', /^dockerd has no schedules: job nightly /);
+});
+
+test('the way back refuses the labels that a service depends on, and passes the others', () => {
+  const refusals = (labels: Record<string, string>, ofContainer: Record<string, string> = {}): string[] => {
+    const task = { runtime: { case: 'container', value: { labels: ofContainer } } } as const;
+    const service = create(ServiceSchema, { spec: { annotations: { name: 'web', labels }, task } });
+    return unsupportedByDocker({ ...empty, services: [service] });
+  };
+  const refusal = (name: string): string[] => [`dockerd would ignore ${name} of service web: remove the label first`];
+  assert.deepEqual(refusals({}, { 'skein.socket': 'read' }), refusal('skein.socket'));
+  assert.deepEqual(refusals({}, { 'skein.stack.links': 'db:sql' }), refusal('skein.stack.links'));
+  assert.deepEqual(refusals({ 'skein.failover': 'never' }), refusal('skein.failover'));
+  assert.deepEqual(refusals({ 'skein.balance.sticky': 'client' }), refusal('skein.balance.sticky'));
+  assert.deepEqual(
+    refusals({ 'skein.failover': 'fast', 'skein.balance.sticky': 'none', 'skein.doctor.skip': 'names' }),
+    [],
+  );
+});
+
+test('the way back warns of the services of a Compose project', () => {
+  const labels = { 'skein.stack.container-names': 'shop-web' };
+  const web = create(ServiceSchema, { spec: { annotations: { name: 'shop_web', labels } } });
+  assert.deepEqual(checkComposeServices({ ...empty, services: [create(ServiceSchema)] }), []);
+  const [finding] = checkComposeServices({ ...empty, services: [web] });
+  assert.equal(finding?.blocks, false);
+  assert.match(finding.text, /^dockerd has no --compose: shop_web will lose names/);
 });
 
 test('the way back warns of services that wait for their volumes', () => {

@@ -3,6 +3,7 @@
 import { rejectUnsupportedFields } from '../api/compatibility/reject.ts';
 import { configSpec, secretSpec } from '../api/convert/secret.ts';
 import { serviceSpec } from '../api/convert/service.ts';
+import { containerNamesLabel } from '../base/containers/compose-labels.ts';
 import { silentLogger } from '../base/index.ts';
 import type { Cluster, Config, Network, Secret, Service } from '../base/swarmkit/gen/objects_pb.js';
 import {
@@ -97,6 +98,15 @@ export function checkSchedules({ services }: SwarmObjects): Finding[] {
         `dockerd has no schedules: job ${spec?.annotations?.name} will run after each update instead, and at once if it has never run`,
       ),
     );
+}
+
+/** For the way back. Each service of `--compose` has this label, so a refusal would block every project. */
+export function checkComposeServices({ services }: SwarmObjects): Finding[] {
+  const names = services.flatMap(({ spec }) =>
+    spec?.annotations?.labels[containerNamesLabel] ? spec.annotations.name : [],
+  );
+  const text = `dockerd has no --compose: ${names.join(', ')} will lose names such as STACK-SERVICE-1, and a task that has finished may run again`;
+  return names.length > 0 ? [difference(text)] : [];
 }
 
 function checkCluster({ spec, rootCa }: Cluster): Finding[] {

@@ -7,13 +7,17 @@ export const wireguardRefusal =
   'the swarm uses WireGuard, which dockerd does not have: create a new swarm with dockerd';
 
 /** dockerd ignores these labels. Without them, connections and ports are open, or tasks lack what they need. */
-const enforcedLabel = /^skein\.(?:policy\.|publish\.|broadcast$|devices$|privileged$)/;
+const enforcedLabel = /^skein\.(?:policy\.|publish\.|(?:broadcast|devices|privileged|socket|stack\.links)$)/;
+/** Without these, a task may run twice, or a client loses its session. Their other values promise no more than dockerd does. */
+const enforcedValues = ['skein.failover=never', 'skein.balance.sticky=client'];
 
 /** @returns a sentence with the remedy for each. */
 export function unsupportedByDocker({ clusters, networks, services }: SwarmObjects): string[] {
   const found: string[] = [];
   const checkLabels = (owner: string, labels: Readonly<Record<string, string>> = {}): void => {
-    const names = Object.keys(labels).filter((name) => enforcedLabel.test(name));
+    const names = Object.keys(labels).filter(
+      (name) => enforcedLabel.test(name) || enforcedValues.includes(`${name}=${labels[name]}`),
+    );
     if (names.length > 0) found.push(`dockerd would ignore ${names.join(', ')} of ${owner}: remove the label first`);
   };
   if (clusters.some((cluster) => unlockKeyOf(cluster)?.isKnown === false))
