@@ -95,6 +95,24 @@ test('hosts and daemons come and go', async (t) => {
     await Promise.all(hosts.map((host) => lab.startDaemon(host)));
   });
 
+  await costsNoTask('without a manager, a restarted daemon stops sending requests to a host that dies', async () => {
+    await Promise.all(['node1', 'node2'].map((host) => lab.stopDaemon(host, 'SIGKILL')));
+    await lab.startDaemon('node2');
+    const client = cluster.must('node2', 'docker ps --quiet --filter name=^red').trim();
+    const asks = 'for i in $(seq 30); do timeout 2 wget -qO/dev/null http://red/etc/passwd || exit; done';
+    cluster.setReachable(['node3'], false);
+    try {
+      await until(
+        'the virtual IP leads to living tasks',
+        () => cluster.run('node2', ['docker', 'exec', client, 'sh', '-c', asks]).exitCode === 0,
+      );
+      assertNoFailure(await underLoad(cluster, entrances('node2'), 10, async () => undefined));
+    } finally {
+      cluster.setReachable(['node3'], true);
+      await lab.startDaemon('node1');
+    }
+  });
+
   await t.test("a dead host's tasks are replaced before its heartbeats are missed, and get no requests", async () => {
     requests['a forced update'](cluster, 'pinned');
     cluster.setReachable(['node2'], false);

@@ -10,13 +10,14 @@ import type { Discovery } from '../discovery/types.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
 import type { ContainerNamespaces } from '../sandbox/namespaces.ts';
 import { ClusterNetwork } from './cluster-network.ts';
+import type { GossipPlace, PlaceStore } from './gossip.ts';
 
 const address = '127.46.0.1';
 const keys = ['networking:gossip', 'networking:ipsec'].flatMap((subsystem) =>
   [1n, 2n, 3n].map((lamportTime) => ({ subsystem, key: Buffer.alloc(16, Number(lamportTime)), lamportTime })),
 );
 
-function clusterWith(overlay: Partial<OverlayDriver>): ClusterNetwork {
+function clusterWith(overlay: Partial<OverlayDriver>, places?: PlaceStore): ClusterNetwork {
   return new ClusterNetwork({
     nodeId: 'node',
     addresses: { bind: address, advertise: address, dataPath: address },
@@ -32,6 +33,7 @@ function clusterWith(overlay: Partial<OverlayDriver>): ClusterNetwork {
       path: () => '',
     }),
     logger: silentLogger(),
+    ...(places && { places }),
   });
 }
 
@@ -50,6 +52,29 @@ test('leaving stops the gossip even if docker_gwbridge cannot be removed, so tha
   await assert.rejects(cluster.leave(), failure);
   await cluster.setKeys(keys);
   await cluster.joined(AbortSignal.timeout(5_000));
+});
+
+test("a node resumes only its own place, and new tasks wait for the leader's keys", async () => {
+  const message = create(SessionMessageSchema, { node: { id: 'former node' } });
+  const stored = partOf<GossipPlace>({ keys, resumption: { message, peers: [] } });
+  await using cluster = clusterWith(
+    {
+      setEncryptionKeys: async () => undefined,
+      underlayOf: () => partOf<NetworkNamespace>({}),
+      joinCluster: async () => [],
+      setWireguard: async () => undefined,
+    },
+    { read: () => stored, write: () => undefined },
+  );
+  assert.equal(await cluster.resume(async () => assert.fail()), false);
+  Object.assign(message.node ?? {}, { id: 'node' });
+  assert.equal(await cluster.resume(async () => undefined), true);
+  await cluster.joined(AbortSignal.timeout(5_000));
+  await assert.rejects(cluster.joined(AbortSignal.abort(), { needsLeader: true }), {
+    message: 'no network keys from a manager yet',
+  });
+  await cluster.setKeys(keys);
+  await cluster.joined(AbortSignal.timeout(5_000), { needsLeader: true });
 });
 
 test('a task that waits for the gossip learns that the tunnel cannot be created', async () => {

@@ -8,7 +8,7 @@ import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { ContainerNetworkSpec } from '../../net/sandbox/types.ts';
 import type { ContainerCreate, ContainerRuntime, ContainerState, Images } from '../../runtime/container/types.ts';
 import { type Dependencies, TemporaryError } from '../../swarm/agent/types.ts';
-import { ContainerController } from './controller.ts';
+import { ContainerController, type ControllerContext } from './controller.ts';
 import { ExclusiveSlots } from './exclusive-slots.ts';
 import { TaskPulls } from './task-pulls.ts';
 
@@ -74,7 +74,7 @@ function scene(
     spec: { runtime: { case: 'container', value } },
     networks: networks.map((name) => ({ network: { driverState: { name } } })),
   });
-  const joined = mock.fn<(signal: AbortSignal) => Promise<void>>(nothing);
+  const joined = mock.fn<ControllerContext['joined']>(nothing);
   const controller = new ContainerController(task, partOf<Dependencies>({}), {
     runtime,
     pulls: new TaskPulls(images),
@@ -226,6 +226,15 @@ test('a container of an earlier daemon keeps running even if no manager answers'
   known.resolve();
   await starting;
   assert.equal(sandboxes.size, 1);
+});
+
+test('only a container that runs already does without a leader', async () => {
+  const { controller, joined } = scene({ runtime: running() });
+  await controller.prepare(never);
+  for (const needsLeader of [true, false]) {
+    await controller.start(never);
+    assert.deepEqual(joined.mock.calls.at(-1)?.arguments[1], { needsLeader });
+  }
 });
 
 test('a failed task reports its own error, not that of the cleanup', async () => {

@@ -69,6 +69,13 @@ function host(...tasks: Task[]) {
   };
 }
 
+test('a running task is unknown until it has a controller', () => {
+  const { slots } = host(task('old'));
+  assert.equal(slots.hasUnknownTasks(), true);
+  slots.manage(task('old'));
+  assert.equal(slots.hasUnknownTasks(), false);
+});
+
 test('a task starts only after the previous task of its slot has stopped, whatever the manager requests', async () => {
   for (const desired of [TaskState.RUNNING, TaskState.SHUTDOWN, TaskState.REMOVE]) {
     const old = task('old', { desired });
