@@ -1,9 +1,11 @@
 /** Daemons restart while no manager leads. node1 is the only manager, and each host has a task of the service `client`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { clone } from '@bufbuild/protobuf';
+import { clone, create } from '@bufbuild/protobuf';
 import { ClusterSchema } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { rotateKeys } from '../../packages/skein/src/swarm/manager/keymanager.ts';
 import type { Store } from '../../packages/skein/src/swarm/store/index.ts';
+import { specOf } from './application.ts';
 import type { Host } from './host.ts';
 import { wrongPeers } from './rules/peers.ts';
 import { reached } from './rules/reach.ts';
@@ -64,6 +66,28 @@ const deathAfterRestarts = (wireguard: boolean): Plan => ({
 export const storiesOfRestarts: Record<string, Plan> = {
   'death-after-restarts-without-a-manager': deathAfterRestarts(false),
   'death-after-restarts-without-a-manager-in-wireguard': deathAfterRestarts(true),
+
+  // Nobody publishes the manager's task, as on a locked manager, and nobody replaces it.
+  'restart-beside-a-host-without-a-daemon': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      const [manager, host] = world.hosts as [Host, Host];
+      const spec = specOf('pinned', 1);
+      Object.assign(spec.task ?? {}, { placement: create(PlacementSchema, { constraints: ['node.role==manager'] }) });
+      await user.ask('service create pinned', (control) => control.createService(spec));
+      await sleep(15_000);
+      manager.kill(150_000);
+      host.kill(1_000);
+      await sleep(140_000);
+      const client = clientOn(host);
+      const [virtualIp = ''] = client?.namespace?.resolve?.('pinned') ?? [];
+      world.check(
+        rule,
+        !(client && reached(client, 'pinned', virtualIp).length > 0) && 'node2 has lost the task on node1',
+      );
+    },
+  },
 
   'restart-with-outdated-keys': {
     hosts: 3,

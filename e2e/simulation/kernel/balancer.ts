@@ -43,7 +43,7 @@ export function createBalancer(): LoadBalancer {
 
   return inert<LoadBalancer>({
     scopes: inert<LoadBalancer['scopes']>({ node: undefined, onChange: () => () => {} }),
-    joinCluster: (gossip) => services.joinCluster(gossip),
+    joinCluster: (gossip, isResumed) => services.joinCluster(gossip, isResumed),
     leaveCluster: () => services.leaveCluster(),
     attach,
     detach: (containerId) => void clients.delete(containerId),

@@ -120,8 +120,8 @@ class Balancer implements LoadBalancer {
     for (const networkId of this.#services.table.steeredNetworks()) this.#passes.schedule(networkId);
   }
 
-  joinCluster(gossip: NetworkDB): void {
-    this.#services.joinCluster(gossip);
+  joinCluster(gossip: NetworkDB, isResumed?: boolean): void {
+    this.#services.joinCluster(gossip, isResumed);
   }
 
   leaveCluster(): void {

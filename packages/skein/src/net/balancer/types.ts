@@ -143,8 +143,8 @@ export interface LoadBalancer extends AsyncDisposable {
   readonly flowCache: FlowCache;
   /** Applies the node's labels to scopes and to near balancing. */
   setNode(node: ThisNode): void;
-  /** Follows the endpoint records in this gossip. */
-  joinCluster(gossip: NetworkDB): void;
+  /** Follows the endpoint records in this gossip. @param isResumed as in `ClusterServices`. */
+  joinCluster(gossip: NetworkDB, isResumed?: boolean): void;
   leaveCluster(): void;
   /**
    * Releases inherited ports that do not lead to the entrance: commit 1eadc96 had tasks' own ports in the mesh's table.

@@ -180,6 +180,8 @@ export class ClusterNetwork implements AsyncDisposable {
     await this.#useKeys(keys);
     // The stored keys may have been too old for the others.
     if (wasResumed) void this.#bootstrap();
+    // What the earlier daemon knew begins to expire.
+    if (this.#gossips.current) await this.#join(this.#plan, this.#gossips.current);
     this.#gotKeys.resolve();
   }
 
@@ -334,13 +336,14 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** @returns why some networks do not have the plan's ends. */
   async #join(plan: DataPathPlan, gossip: NetworkDB): Promise<string[]> {
-    const attachment = { ...plan.ends, gossip, publishedVtep: plan.endOn(plan.paths.gossip).vtep };
+    const isResumed = this.#isResumed;
+    const attachment = { ...plan.ends, gossip, isResumed, publishedVtep: plan.endOn(plan.paths.gossip).vtep };
     const before = this.#attachment;
     if (before?.gossip === gossip && isDeepStrictEqual(before, attachment)) return [];
     this.#attachment = undefined;
     const failures = await this.#overlay.joinCluster(attachment);
-    this.#discovery.joinCluster(gossip);
-    this.#balancer.joinCluster(gossip);
+    this.#discovery.joinCluster(gossip, isResumed);
+    this.#balancer.joinCluster(gossip, isResumed);
     if (failures.length === 0) this.#attachment = attachment;
     return failures;
   }

@@ -46,6 +46,7 @@ class NameService implements Discovery {
    */
   readonly #unconfirmed = new Map<string, NodeJS.Timeout | undefined>();
   readonly #rememberMs: number;
+  #isResumed = false;
   #gossip: { db: NetworkDB; unwatch: () => void } | undefined;
 
   constructor(options: DiscoveryOptions) {
@@ -63,7 +64,10 @@ class NameService implements Discovery {
     this.#rememberMs = options.rememberMs ?? recordGraceMs;
   }
 
-  joinCluster(gossip: NetworkDB): void {
+  joinCluster(gossip: NetworkDB, isResumed = false): void {
+    if (this.#isResumed && !isResumed)
+      for (const endpointId of [...this.#unconfirmed.keys()]) this.#forgetSoon(endpointId);
+    this.#isResumed = isResumed;
     if (this.#gossip?.db === gossip) return;
     this.#gossip?.unwatch();
     for (const endpointId of this.#foreign.keys()) this.#forgetSoon(endpointId);
@@ -229,7 +233,7 @@ class NameService implements Discovery {
       this.#unconfirmed.set(endpointId, setTimeout(action, share * this.#rememberMs).unref());
     };
     after(trustedShare, () => {
-      after(1 - trustedShare, () => this.#forget(endpointId));
+      if (!this.#isResumed) after(1 - trustedShare, () => this.#forget(endpointId));
       this.#names.lose(endpointId);
       this.#forgetReplaced(endpointId);
     });

@@ -143,8 +143,11 @@ export interface ResolvConfOptions {
 }
 
 export interface Discovery extends AsyncDisposable {
-  /** Publishes this host's endpoints to gossip and learns those of others. Call it after that of the overlay driver. */
-  joinCluster(gossip: NetworkDB): void;
+  /**
+   * Publishes this host's endpoints to gossip and learns those of others. Call it after that of the overlay driver.
+   * @param isResumed names of an earlier daemon stay as a last resort, until a call without it.
+   */
+  joinCluster(gossip: NetworkDB, isResumed?: boolean): void;
   leaveCluster(): void;
   /** Starts the DNS server in the namespace, or updates its settings. @throws SkeinError if it cannot be started. */
   attach(resolver: Resolver): Promise<void>;

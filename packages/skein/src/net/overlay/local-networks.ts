@@ -117,6 +117,7 @@ export class LocalNetworks {
    */
   async join(attachment: ClusterAttachment): Promise<string[]> {
     this.#connect(attachment);
+    if (!attachment.isResumed) this.#confirmLater();
     const failures: string[] = [];
     if (this.#networks.size === 0) this.#host.fastPath.release(attachment.vtep);
     for (const overlay of this.#networks.values()) {
@@ -150,7 +151,12 @@ export class LocalNetworks {
     );
     this.#cluster = { attachment, exchange };
     clearTimeout(this.#confirmation);
-    this.#confirmation = setTimeout(() => {
+    this.#confirmation = undefined;
+  }
+
+  /** Removes the rows of an earlier daemon that have no record by then. Once for each gossip. */
+  #confirmLater(): void {
+    this.#confirmation ??= setTimeout(() => {
       for (const overlay of this.#networks.values()) overlay.tables.confirmPeers();
     }, this.#adoptionGraceMs);
     this.#confirmation.unref();

@@ -243,6 +243,8 @@ export interface ClusterAttachment extends TunnelEnds {
   readonly gossip: NetworkDB;
   /** The VTEP in this host's records, which is that of the gossip's path. Default: `vtep`. */
   readonly publishedVtep?: string;
+  /** The gossip runs with stored keys. Rows of an earlier daemon then stay, because their hosts may wait for a leader. */
+  readonly isResumed?: boolean;
 }
 
 /** A network without containers that tests a data path. */

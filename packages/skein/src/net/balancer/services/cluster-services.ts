@@ -16,6 +16,7 @@ export class ClusterServices implements Disposable {
   readonly #graceMs: number;
   /** When rules of an earlier daemon expire. Records can confirm them only once the host is in the gossip. */
   #adoptedUntil = Number.POSITIVE_INFINITY;
+  #isResumed = false;
   /**
    * Network ID → addresses of tasks that flows may lead to. BOUNDED by the records, and by those that were deleted
    * since the last `takeGone`.
@@ -43,9 +44,15 @@ export class ClusterServices implements Disposable {
     return performance.now() < this.#adoptedUntil;
   }
 
-  joinCluster(gossip: NetworkDB): void {
-    this.#limitAdoption();
-    this.#feed.follow(gossip);
+  /**
+   * @param isResumed the gossip runs with stored keys. Rules of an earlier daemon then stay as a last resort until a call
+   * without it, because their hosts may wait for a leader, and nobody replaces their tasks.
+   */
+  joinCluster(gossip: NetworkDB, isResumed = false): void {
+    if (!isResumed) this.#limitAdoption();
+    if (this.#isResumed && !isResumed) this.table.limitLost(this.#adoptedUntil);
+    this.#isResumed = isResumed;
+    this.#feed.follow(gossip, isResumed ? Number.POSITIVE_INFINITY : this.#graceMs);
   }
 
   leaveCluster(): void {
@@ -80,7 +87,7 @@ export class ClusterServices implements Disposable {
       // A peer record shows that another task has the address now.
       const hasEnded = (address: string) => this.ended.has(service, address) && !this.table.hasPeer(networkId, address);
       const running = addresses.filter((address) => !hasEnded(address));
-      this.table.adopt(networkId, service, running, adoption);
+      this.table.adopt(networkId, service, running, { ...adoption, isResumed: this.#isResumed });
     }
     return new Map([...services, ...inMaps]);
   }

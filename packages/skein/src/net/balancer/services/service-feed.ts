@@ -24,10 +24,10 @@ export class ServiceFeed implements Disposable {
     this.#options = options;
   }
 
-  /** Follows this gossip instead of any earlier one. */
-  follow(db: NetworkDB): void {
+  /** Follows this gossip instead of any earlier one. @param keptMs as for `lose`. */
+  follow(db: NetworkDB, keptMs: number): void {
     if (this.#gossip?.db === db) return;
-    this.lose();
+    this.lose(keptMs);
     const watches = new DisposableStack();
     this.#gossip = { db, watches };
     watches.defer(db.watch(peerTable, undefined, (change) => this.#takePeer(change)));
@@ -41,11 +41,12 @@ export class ServiceFeed implements Disposable {
   /**
    * Stops following gossip. All records expire like those of lost nodes, because no deletions will arrive. Those adopted
    * from an earlier daemon begin to expire, too.
+   * @param keptMs how long they stay as a last resort.
    */
-  lose(): void {
+  lose(keptMs = this.#options.lostGraceMs): void {
     this[Symbol.dispose]();
-    const { services, lostGraceMs, changed } = this.#options;
-    for (const networkId of services.loseAll(performance.now() + lostGraceMs, performance.now())) changed(networkId);
+    const { services, changed } = this.#options;
+    for (const networkId of services.loseAll(performance.now() + keptMs, performance.now())) changed(networkId);
   }
 
   /** Stops following gossip. */

@@ -104,6 +104,8 @@ interface Adoption {
   readonly until: number;
   readonly now?: number;
   readonly returning: ReturningTasks;
+  /** The host is in the gossip, although the rows do not expire yet. */
+  readonly isResumed?: boolean;
   /** The port is not open everywhere. */
   readonly isScoped?: boolean;
 }
@@ -139,6 +141,16 @@ export class ServiceTable {
     return [...this.#networks.keys()];
   }
 
+  /** Lets the records of lost owners expire then, or earlier. */
+  limitLost(until: number): void {
+    for (const network of this.#networks.values()) {
+      for (const [endpointId, row] of lostRows(network))
+        setRow(network, endpointId, { ...row, lostUntil: Math.min(row.lostUntil ?? until, until) });
+      for (const [endpointId, peer] of network.peers)
+        if (peer.lostUntil === never) network.peers.set(endpointId, { ...peer, lostUntil: until });
+    }
+  }
+
   /** Adds or replaces a peer record. */
   setPeer(networkId: string, endpointId: string, address: string): void {
     this.#network(networkId).peers.set(endpointId, { address, lostUntil: undefined });
@@ -166,7 +178,7 @@ export class ServiceTable {
     networkId: string,
     key: ServiceKey,
     addresses: readonly string[],
-    { until, returning, isScoped, now = until }: Adoption,
+    { until, returning, isScoped, isResumed, now = until }: Adoption,
   ): void {
     const network = this.#network(networkId);
     const current = new Set([...network.rows.values()].filter(isConfirmed).map(({ record }) => record.address));
@@ -176,7 +188,7 @@ export class ServiceTable {
     const ports = range
       ? portsIn(range).map((publishedPort) => ({ protocol: range.protocol, publishedPort, scope }))
       : [];
-    const doubtUntil = until === never ? never : now + doubtMs;
+    const doubtUntil = until === never && !isResumed ? never : now + doubtMs;
     for (const address of new Set(addresses)) {
       if (current.has(address)) continue;
       const answers = { returnsToEntrance: returning.has(address), masqueradedSubnets: returning.get(address) };
