@@ -18,7 +18,7 @@ import {
   NodeStatus_State,
   UpdateStatus_UpdateState,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { runningChange } from '../../packages/skein/src/swarm/manager/data-path/paths.ts';
+import { currentPath, runningChange } from '../../packages/skein/src/swarm/manager/data-path/paths.ts';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import { cache, specOf, volume } from './application.ts';
 import type { Host } from './host.ts';
@@ -157,7 +157,8 @@ export class Commands extends User {
       );
       return isMoving || target?.troubledMs(withinMs, 'drained') ? conflict : needs(target, ...copies())(withinMs);
     };
-    await this.#withNode(wanted, world.hosts, async (host) => {
+    const others = world.hosts.filter(({ kernel }) => !kernel.running().some(({ service }) => service === 'db'));
+    await this.#withNode(wanted, others, async (host) => {
       target = host;
       const request: Request<string> = async ({ volumes }, { signal, sets }) => {
         const begun = await volumes.startMove({ Volume: volume, Node: host.nodeId, From: '' }, signal);
@@ -175,7 +176,9 @@ export class Commands extends User {
 
   async #changeDataPath(): Promise<void> {
     const { world } = this;
-    const path = { wireguard: world.dice.chance(0.5), port: world.dice.pick([4789, 4790]) ?? 0 };
+    const paths = [true, false].flatMap((wireguard) => [4789, 4790].map((port) => ({ wireguard, port })));
+    const now = pathValue(this.#cluster && currentPath(this.#cluster));
+    const path = world.dice.pick(paths.filter((each) => pathValue(each) !== now)) ?? { wireguard: false, port: 0 };
     const request: Request<string> = (control, { sets }) => {
       sets('data path', pathValue(path));
       return control.changeNetwork({ ...path, addressPools: [] });

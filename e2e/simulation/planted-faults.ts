@@ -15,7 +15,7 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   // A command is answered before its commit is safe.
   changes: [`${manager}/manager.ts`, 'return this.#replication.store.settled(since);', 'return Promise.resolve();'],
   commands: [`${manager}/data-path/begin.ts`, 'if (port === gossipPort)', 'if (port !== gossipPort)'],
-  effects: [`${manager}/volumes/mover.ts`, 'return { phase: Phase.STOP,', 'return { phase: Phase.FAILED,'],
+  effects: [`${manager}/volumes/mover.ts`, "{ phase: Phase.DONE, error: '' }", "{ phase: Phase.FAILED, error: '' }"],
   rest: [`${manager}/orchestrator/scale.ts`, 'occupied.length - replicas)', 'occupied.length - replicas - 1)'],
   errors: [`${manager}/dispatcher/host-watch.ts`, 'news.signal])).catch(() => {});', 'news.signal]));'],
   grace: [`${manager}/dispatcher/constants.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
@@ -27,10 +27,9 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   ],
   // Names and addresses do not outlast their daemon.
   reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
-  names: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(0, 0);'],
+  names: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(-1);'],
   addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
-  // A move does not copy the last writes.
-  database: [`${manager}/volumes/mover.ts`, 'await this.#untilStopped(move, signal);', ''],
+  database: ['skein/src/swarm/spec/volumes.ts', "(waits ? 'wait' : 'follow')", "'follow'"],
   writers: ['skein/src/tasks/executor/exclusive-slots.ts', 'other of this.#runtime.running()', 'other of []'],
   // Any drain counts as the user's word that the host is off.
   plugins: [
@@ -44,7 +43,8 @@ export const faultsOfRules: Record<RuleName, Fault> = {
     'serve(status, isOnlyOne ? due : now);',
     'serve(status, isOnlyOne ? due : now); if (now - due > 10_000) return;',
   ],
-  repeats: [`${manager}/cron/run.ts`, '!tx.tasksByService(id).some(isStopping));', 'true);'],
+  // A run fails over like any other task.
+  repeats: [`${manager}/failover.ts`, "if (service.scheduleStatus) return 'never';", ''],
   removed: [
     `${manager}/dispatcher/dispatcher.ts`,
     "if (event.action === 'delete') this.#removed(event.object.id);",

@@ -4,7 +4,7 @@ import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js
 import type { Commands } from './commands.ts';
 import { faults, inject } from './faults.ts';
 import type { Host } from './host.ts';
-import { comeToRest } from './rules/at-rest.ts';
+import { awaitRows, comeToRest } from './rules/at-rest.ts';
 import { needs } from './user.ts';
 import type { World } from './world.ts';
 
@@ -74,11 +74,22 @@ async function storm(world: World, user: Commands, kinds: Fault[], commands: Com
   await comeToRest(world, given);
 }
 
+/** Chooses the host of a burst. It prefers hosts with data, and may wait for the job's due time. */
+async function aim(world: World): Promise<Host | undefined> {
+  const { dice, hosts } = world;
+  const dueInMs = 60_000 - (Date.now() % 60_000);
+  const awaitsJob = dueInMs < 20_000 && dice.chance(0.7);
+  if (awaitsJob) await sleep(Math.max(0, dueInMs + dice.between(-3_000, 4_000)));
+  const wanted = awaitsJob ? ['job'] : dice.chance(0.5) ? ['db', 'cache', 'ledger'] : [];
+  const container = dice.pick(world.running().filter(({ service }) => wanted.includes(service)));
+  if (container) return world.hostOf(container.kernel);
+  return awaitsJob ? world.leader : dice.pick(hosts.slice(1));
+}
+
 /** A few faults and commands meet on one host. The check follows at once, because a later restart would repair most damage. */
 async function burst(world: World, user: Commands, kinds: Fault[][], commands: (readonly Command[])[]): Promise<void> {
-  const { dice, hosts } = world;
-  const writer = dice.pick(world.running().filter(({ service }) => ['db', 'cache', 'ledger'].includes(service)));
-  const host = writer && dice.chance(0.5) ? world.hostOf(writer.kernel) : dice.pick(hosts.slice(1));
+  const { dice } = world;
+  const host = await aim(world);
   const begin = <T>(groups: (readonly T[])[], act: (name: T) => Promise<unknown>): Promise<unknown>[] =>
     groups
       .flatMap((names) => (dice.chance(0.6) && dice.pick(names)) || [])
@@ -86,6 +97,7 @@ async function burst(world: World, user: Commands, kinds: Fault[][], commands: (
   const given = begin(commands, (name) => give(world, user, name, host));
   await Promise.all(begin(kinds, (name) => inject(world, name, host, dice.span(500, 20_000))));
   await comeToRest(world, given);
+  if (dice.chance(0.1)) await awaitRows(world);
 }
 
 /** A change of a role writes many files. This one is interrupted at any of them. */
@@ -112,15 +124,12 @@ async function demotionWhileAway(world: World, user: Commands, host: Host): Prom
   await comeToRest(world);
 }
 
-/** Each command once, and each has to succeed. */
-async function calm(world: World, user: Commands): Promise<void> {
+/** Gives that many different commands, one after the other. Each has to succeed. */
+async function calm(world: World, user: Commands, count: number): Promise<void> {
   const names = Object.keys(user.all) as Command[];
-  // The rules for removed and demoted nodes need these orders.
-  const last: Command[] = ['change a role', 'change the lock', 'leave and join', 'update'];
-  while (names.length + last.length > 0) {
-    const [name = last.shift()] = names.splice(world.dice.between(0, names.length - 1), 1);
-    if (name) await comeToRest(world, [give(world, user, name)]);
-  }
+  for (let left = count; left > 0 && names.length > 0; left--)
+    for (const name of names.splice(world.dice.between(0, names.length - 1), 1))
+      await comeToRest(world, [give(world, user, name)]);
 }
 
 /** A short fault meets the work of a command, and another command is given meanwhile. Both have to succeed. */
@@ -167,7 +176,7 @@ async function underFaults(world: World, user: Commands, style: Style): Promise<
     if (style === 'roles' && host?.manager && dice.chance(0.3)) await demotionWhileAway(world, user, host);
     else if (style === 'roles' && host) await interruptedChange(world, user, host);
     else await burst(world, user, [ofLostDaemons, ofLostHosts, kinds].map(possible), [commands, ofOneNode, ofTasks]);
-  await writing;
+  await comeToRest(world, [writing]);
 }
 
 /** The seed chooses the style in turn, so that a short search has them all. */
@@ -175,9 +184,11 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
   const style = styles[world.seed % styles.length] ?? 'calm';
   world.count(`style: ${style}`);
   world.history.note(`the style is "${style}"`);
-  if (style !== 'calm' && style !== 'short faults') return underFaults(world, user, style);
+  if (style !== 'calm' && style !== 'short faults') await underFaults(world, user, style);
   world.isGentle = true;
-  if (style === 'calm') await calm(world, user);
-  else for (const end = world.now + troubleMs; world.now < end; ) await shortFault(world, user);
+  if (style === 'short faults')
+    for (const end = world.now + troubleMs; world.now < end; ) await shortFault(world, user);
+  // Faults may have left damage that only a later command meets.
+  else await calm(world, user, style === 'calm' ? Infinity : 3);
   world.isGentle = false;
 }

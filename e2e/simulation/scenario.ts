@@ -6,7 +6,7 @@ import { application } from './application.ts';
 import { Commands } from './commands.ts';
 import { randomStory } from './random-story.ts';
 import { restoreBackup } from './restore.ts';
-import { comeToRest, patienceMs } from './rules/at-rest.ts';
+import { awaitRows, comeToRest, patienceMs } from './rules/at-rest.ts';
 import { autolock } from './rules/autolock.ts';
 import { present } from './rules/changes.ts';
 import { failover } from './rules/failover.ts';
@@ -88,6 +88,7 @@ export async function play(world: World, plan: Plan): Promise<void> {
     clearTimeout(limit);
     await comeToRest(world);
   }
+  await awaitRows(world);
   await user.insist(() => user.read());
   world.changes.end();
 }

@@ -7,6 +7,7 @@ import { rotateKeys } from '../../packages/skein/src/swarm/manager/keymanager.ts
 import type { Store } from '../../packages/skein/src/swarm/store/index.ts';
 import { specOf } from './application.ts';
 import type { Host } from './host.ts';
+import { absent } from './rules/changes.ts';
 import { wrongPeers } from './rules/peers.ts';
 import { reached } from './rules/reach.ts';
 import type { Plan } from './scenario.ts';
@@ -120,9 +121,12 @@ export const storiesOfRestarts: Record<string, Plan> = {
     managers: 1,
     async story(world, user) {
       const host = world.hosts[2] as Host;
-      using _removed = host.trouble('user');
+      using _removed = host.trouble('left');
       host.kill(20_000);
-      await user.ask('node rm --force node3', (control) => control.removeNode(host.nodeId, true));
+      await user.ask('node rm --force node3', (control, { sets }) => {
+        sets(`node ${host.nodeId}`, absent);
+        control.removeNode(host.nodeId, true);
+      });
       await sleep(50_000);
       world.check(planned, !host.daemon && 'node3 has no daemon');
       world.check('a removed node stays out of the gossip', isInGossip(host) && 'node3 has resumed it');

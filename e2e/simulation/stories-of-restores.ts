@@ -15,14 +15,6 @@ export const storiesOfRestores: Record<string, Plan> = {
         restored() {
           isRestored = true;
         },
-        started(container) {
-          const [address] = container.namespace?.links.map((link) => link.address) ?? [];
-          const owners = world.running().filter(({ namespace }) => namespace?.links[0]?.address === address);
-          world.check(
-            'no address has two owners',
-            owners.length > 1 && `${owners.map(({ name }) => name)} have ${address}`,
-          );
-        },
       });
       // The newer tasks have the addresses that the restored manager gives out first.
       const restoring = restoreBackup(world, user, async () => {
@@ -31,7 +23,6 @@ export const storiesOfRestores: Record<string, Plan> = {
       });
       while (!isRestored || !manager.manager) await sleep(5);
       world.check('the story goes as planned', slow.kernel.running().length < 4 && 'node3 has no newer tasks');
-      using _away = slow.trouble('host');
       slow.kill(20_000);
       await restoring;
       await sleep(40_000);

@@ -4,6 +4,8 @@ import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/ge
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Host } from './host.ts';
 import type { Plan } from './scenario.ts';
+import { storiesOfRestarts } from './stories-of-restarts.ts';
+import { storiesOfRestores } from './stories-of-restores.ts';
 import type { World } from './world.ts';
 
 function lastHost({ hosts }: World): Host {
@@ -37,6 +39,9 @@ const fullDiskWhileSendingTo = (port: number): Plan => ({
 });
 
 export const stories: Record<string, Plan> = {
+  ...storiesOfRestarts,
+  ...storiesOfRestores,
+
   'promotion-and-new-address': {
     hosts: 3,
     managers: 1,

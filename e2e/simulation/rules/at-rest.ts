@@ -81,20 +81,28 @@ function* leaks(world: World, tx: ReadTransaction, { kernel, nodeId }: Host): Ge
   const used = new Set(
     [...kernel.containers.values()].map(({ state, namespacePath }) => state !== 'exited' && namespacePath),
   );
-  const links = world.hosts.flatMap((host) => [...host.kernel.namespaces.values()].flatMap((each) => each.links));
   for (const [path, namespace] of kernel.namespaces) {
     const isOfNetwork =
       namespace.ends.length > 0 || /lb_/.test(path) || namespace.links[0]?.address.startsWith('10.0.0.');
     if (!isOfNetwork && !used.has(path)) yield `keeps the namespace ${path}`;
-    const [end] = namespace.ends;
-    if (end === undefined) continue;
-    for (const [address, mac] of namespace.neighbours) {
-      // A host with a new address cannot be told from a lost one, whose rows stay for a day.
-      const isOfLostHost = !kernelAt(kernel, end, namespace.forwarding.get(mac) ?? '');
-      if (!isOfLostHost && !links.some((link) => link.address === address)) yield `keeps a row for ${address}`;
-    }
   }
   if (kernel.volumes.arrivals.size > 0) yield 'keeps a part of a move';
+}
+
+function* staleRows({ hosts }: World): Generator<string> {
+  const links = hosts.flatMap((host) => [...host.kernel.namespaces.values()].flatMap((each) => each.links));
+  for (const { name, kernel } of hosts)
+    for (const {
+      ends: [end],
+      neighbours,
+      forwarding,
+    } of kernel.namespaces.values())
+      for (const [address, mac] of end ? neighbours : []) {
+        // A host with a new address cannot be told from a lost one, whose rows stay for a day.
+        const isOfLostHost = end && !kernelAt(kernel, end, forwarding.get(mac) ?? '');
+        if (!isOfLostHost && !links.some((link) => link.address === address))
+          yield `${name} keeps a row for ${address}`;
+      }
 }
 
 function* differences(world: World, tx: ReadTransaction): Generator<string> {
@@ -110,7 +118,7 @@ function* differences(world: World, tx: ReadTransaction): Generator<string> {
 }
 
 /** @returns the first difference between the specs and the hosts. */
-export function firstDifference(world: World): string | undefined {
+function firstDifference(world: World): string | undefined {
   const found = world.read((tx) => differences(world, tx).next());
   return found ? found.value : 'no manager leads';
 }
@@ -129,4 +137,9 @@ export async function comeToRest(world: World, commands: readonly Promise<unknow
   world.longestRestMs = Math.max(world.longestRestMs, world.now - begunAt);
   if (world.read((tx) => tx.list('service').some((service) => isBroken(tx, service))))
     world.judge('rest', false, 'only for `web`: a rollback has led to an image that never runs');
+}
+
+/** The forwarding rows of a former daemon's tasks stay for a minute. Waiting for that after each fault would leave little time for faults. */
+export async function awaitRows(world: World): Promise<void> {
+  world.judge('rest', await world.until(() => staleRows(world).next().value, restMs));
 }

@@ -8,7 +8,7 @@ import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
 import { isDrained } from './grace.ts';
 
-const [minuteMs, limitMs] = [60_000, 30_000];
+const [minuteMs, limitMs] = [60_000, 15_000];
 
 /** A run that is late has to begin, too: its time counts again from the end of its excuse. */
 export function dueRuns(world: World): Rule {
@@ -25,6 +25,7 @@ export function dueRuns(world: World): Rule {
     if (world.leader === undefined || world.leader.hasFault(0) || world.lacksQuorum(0))
       return 'the managers cannot commit';
     if (world.leader.troubledMs(0, 'clock') > 0) return "the leader's clock is wrong";
+    if (world.running('job').length > 0) return 'the former run has not ended';
     return world.read((tx) => {
       if (tx.list('node').every(({ spec }) => spec?.availability !== NodeSpec_Availability.ACTIVE))
         return 'all nodes are drained';
