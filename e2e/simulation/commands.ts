@@ -15,7 +15,6 @@ import {
   CAConfigSchema,
   EncryptionConfigSchema,
   NodeRole,
-  NodeStatus_State,
   UpdateStatus_UpdateState,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { currentPath, runningChange } from '../../packages/skein/src/swarm/manager/data-path/paths.ts';
@@ -94,6 +93,12 @@ export class Commands extends User {
     return this.world.read((tx) => tx.list('cluster')[0]);
   }
 
+  #awaitsLeader(withinMs: number): Finding {
+    return (
+      this.world.leaderSince > this.world.now - withinMs && 'the leader is new, and has to hear from the nodes first'
+    );
+  }
+
   /** A good image has to arrive, and a broken one has to be rolled back. */
   async #update(kind: 'web' | 'broken'): Promise<void> {
     const { world } = this;
@@ -155,7 +160,8 @@ export class Commands extends User {
       const isMoving = this.#cluster?.volumeMoves.some(
         (move) => move.to !== target?.nodeId && move.phase < VolumeMove_Phase.DONE,
       );
-      return isMoving || target?.troubledMs(withinMs, 'drained') ? conflict : needs(target, ...copies())(withinMs);
+      if (isMoving || target?.troubledMs(withinMs, 'drained')) return conflict;
+      return needs(target, ...copies())(withinMs) || this.#awaitsLeader(withinMs);
     };
     const others = world.hosts.filter(({ kernel }) => !kernel.running().some(({ service }) => service === 'db'));
     await this.#withNode(wanted, others, async (host) => {
@@ -184,10 +190,10 @@ export class Commands extends User {
       return control.changeNetwork({ ...path, addressPools: [] });
     };
     const outcome = await this.ask(`swarm update --data-path ${pathValue(path)}`, request, (withinMs) => {
-      const [cluster, nodes = []] = [this.#cluster, world.read((tx) => tx.list('node'))];
+      const cluster = this.#cluster;
       const isChanging = cluster && runningChange(cluster) && pathValue(cluster.dataPathChange?.to) !== pathValue(path);
-      const isAwaited = nodes.some(({ status }) => status?.state !== NodeStatus_State.READY);
-      return isChanging ? conflict : needs(...world.hosts)(withinMs) || (isAwaited && 'a node is not ready yet');
+
+      return isChanging ? conflict : needs(...world.hosts)(withinMs) || this.#awaitsLeader(withinMs);
     });
     const wrong = (): Finding => {
       const { id, phase = 0 } = this.#cluster?.dataPathChange ?? {};
@@ -231,7 +237,7 @@ export class Commands extends User {
     };
     // A join that has failed may still have made a manager. Its forced leave can cost the quorum, as in Docker.
     for (let hasJoined = false, mayVote = false; !hasJoined; mayVote = role === 'manager') {
-      if (world.dice.chance(0.5) || mayVote) await this.#removeNodes(host);
+      if (world.dice.chance(0.7) || mayVote) await this.#removeNodes(host);
       await this.#wait();
       const leave = (): Promise<unknown> =>
         host.call(async (node) => node.status().localNodeState === 'inactive' || (await node.leave(true)));
@@ -281,16 +287,20 @@ export class Commands extends User {
     const { world } = this;
     if (this.#isRotating) return;
     this.#isRotating = true;
-    const rotate = (): Outcome =>
-      this.ask('swarm ca --rotate', (control, { sets }) => {
-        const { spec, meta } = control.cluster();
-        const next = clone(ClusterSpecSchema, spec as ClusterSpec);
-        next.caConfig ??= create(CAConfigSchema);
-        sets('rotation', String(++next.caConfig.forceRotate));
-        const unchanged = { workerToken: false, managerToken: false, unlockKey: false };
-        return control.updateCluster(meta?.version?.index ?? 0n, next, unchanged);
+    const request: Request<unknown> = async (control, call) => {
+      const { spec, meta } = control.cluster();
+      const next = clone(ClusterSpecSchema, spec as ClusterSpec);
+      next.caConfig ??= create(CAConfigSchema);
+      call.sets('rotation', String(++next.caConfig.forceRotate));
+      const unchanged = { workerToken: false, managerToken: false, unlockKey: false };
+      return control.updateCluster(meta?.version?.index ?? 0n, next, unchanged).catch((error: unknown) => {
+        // As in Docker, a user reads again if the cluster has changed while the new key was made.
+        if (control.cluster().meta?.version?.index === meta?.version?.index) throw error;
+        return request(control, call);
       });
-    while ((await rotate()) && world.dice.chance(0.5)) await sleep(world.dice.span(5, 10_000));
+    };
+    while ((await this.ask('swarm ca --rotate', request)) && world.dice.chance(0.5))
+      await sleep(world.dice.span(5, 10_000));
     const wrong = (): Finding => this.#cluster?.rootCa?.rootRotation && 'the root is still being rotated';
     await this.expect(wrong, 20_000, needs(...world.hosts));
     this.#isRotating = false;

@@ -3,36 +3,28 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { test } from 'node:test';
-import { oldFaults } from './old-faults.ts';
+import { describe, test } from 'node:test';
+import { faultsOfRules } from './planted-faults.ts';
+import { type RuleName, rules } from './verdicts.ts';
 
-/** That many runs take about ten minutes. A limit in minutes would depend on the machine's speed. */
-const [wanted, runs] = [8, 70];
+/** That many runs take about five minutes. A limit in minutes would depend on the machine's speed. */
+const runs = 32;
 
-test(`the search finds ${wanted} of the old faults again, each within ${runs} runs`, async (t) => {
-  using children = new DisposableStack();
-  const simulate = (...words: string[]): Promise<string> => {
-    const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), ...words];
-    return text(children.use(spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'inherit'] })).stdout);
-  };
-  const waiting = Object.keys(oldFaults).entries();
-  const found: string[] = [];
-  const search = async (): Promise<void> => {
-    for (const [index, commit] of waiting) {
-      const begin = performance.now();
-      const seeds = Array.from({ length: runs }, (_, run) => `--seed=${(index + 1) * 1000 + run}`);
-      const printed = await simulate('--revert', commit, ...seeds);
-      if (children.disposed) return;
-      const [line = 'not found', seed] = /^seed (\d+) breaks .*/m.exec(printed) ?? [];
-      t.diagnostic(`${commit}, after ${Math.round((performance.now() - begin) / 1000)} s: ${line}`);
-      if (seed === undefined) continue;
-      // Otherwise it is a new fault.
-      const withFix = await simulate('--seed', seed);
-      if (children.disposed) return;
-      assert.match(withFix, /keeps all rules/);
-      if (found.push(commit) === wanted) return children.dispose();
-    }
-  };
-  await Promise.all([search(), search()]);
-  assert.equal(found.length, wanted, `only ${found.join(', ')}`);
+async function simulate(...words: string[]): Promise<string> {
+  const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), ...words];
+  using child = spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'inherit'] });
+  return await text(child.stdout);
+}
+
+describe(`within ${runs} runs, the search finds a fault that breaks the rule`, { concurrency: 2 }, () => {
+  for (const name of Object.keys(faultsOfRules) as RuleName[])
+    test(rules[name], async (t) => {
+      const printed = await simulate('--plant', name, ...Array.from({ length: runs }, (_, run) => `--seed=${run + 1}`));
+      const [line = 'no rule has broken', seed = '', rule] =
+        /^seed (\d+) breaks the rule "(.*?)": .*/m.exec(printed) ?? [];
+      t.diagnostic(line);
+      assert.equal(rule, rules[name], line);
+      // Otherwise it is a fault of the product.
+      assert.match(await simulate('--seed', seed), /keeps all rules/);
+    });
 });

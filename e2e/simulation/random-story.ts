@@ -158,6 +158,7 @@ async function keepWriting(world: World, user: Commands, end: number): Promise<v
 async function underFaults(world: World, user: Commands, style: Style): Promise<void> {
   const { dice } = world;
   const host = dice.pick(world.hosts.slice(1));
+  if (host?.manager && dice.chance(0.5)) await demotionWhileAway(world, user, host);
   // These have deadlines, which faults would excuse.
   for (let left = dice.between(0, 8); left > 0; left--)
     await give(world, user, dice.chance(0.8) ? 'change a role' : 'rotate the root', host);
@@ -173,8 +174,7 @@ async function underFaults(world: World, user: Commands, style: Style): Promise<
   const writing = keepWriting(world, user, end);
   if (style === 'storm') await storm(world, user, kinds, commands);
   while (style !== 'storm' && world.now < end)
-    if (style === 'roles' && host?.manager && dice.chance(0.3)) await demotionWhileAway(world, user, host);
-    else if (style === 'roles' && host) await interruptedChange(world, user, host);
+    if (style === 'roles' && host) await interruptedChange(world, user, host);
     else await burst(world, user, [ofLostDaemons, ofLostHosts, kinds].map(possible), [commands, ofOneNode, ofTasks]);
   await comeToRest(world, [writing]);
 }
@@ -190,5 +190,7 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
     for (const end = world.now + troubleMs; world.now < end; ) await shortFault(world, user);
   // Faults may have left damage that only a later command meets.
   else await calm(world, user, style === 'calm' ? Infinity : 3);
+  // Only a leader that is a minute old replaces the keys at once, while the removed node still asks for them.
+  if (world.dice.chance(0.3)) await comeToRest(world, [give(world, user, 'leave and join')]);
   world.isGentle = false;
 }

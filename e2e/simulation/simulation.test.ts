@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
+import { testSeed } from '../../packages/skein/src/base/testing.ts';
 
 /** Enough for any run, but not for a search that keeps its past runs. */
 const heapLimit = '--max-old-space-size=512';
@@ -26,5 +26,3 @@ test('the swarm keeps its rules under faults, and a seed gives the same history 
 test('the faults that the search has found stay fixed', () => {
   assert.match(simulate('--stories'), /promotion-and-new-address keeps all rules/);
 });
-
-if (isLong) test('further seeds keep the rules', () => void simulate('--seed', seed, '--minutes', '10'));

@@ -75,7 +75,7 @@ function* ofService(world: World, tx: ReadTransaction, service: Service): Genera
   }
 }
 
-function* leaks(world: World, tx: ReadTransaction, { kernel, nodeId }: Host): Generator<string> {
+function* leaks(tx: ReadTransaction, { kernel, nodeId }: Host): Generator<string> {
   for (const { name, taskId } of kernel.containers.values())
     if (tx.get('task', taskId)?.nodeId !== nodeId) yield `keeps the container ${name}`;
   const used = new Set(
@@ -114,7 +114,7 @@ function* differences(world: World, tx: ReadTransaction): Generator<string> {
   for (const service of tx.list('service'))
     for (const text of ofService(world, tx, service)) yield `${service.spec?.annotations?.name} ${text}`;
   for (const host of world.hosts)
-    for (const text of [...leaks(world, tx, host), wrongPeers(world, host)]) if (text) yield `${host.name} ${text}`;
+    for (const text of [...leaks(tx, host), wrongPeers(world, host)]) if (text) yield `${host.name} ${text}`;
 }
 
 /** @returns the first difference between the specs and the hosts. */

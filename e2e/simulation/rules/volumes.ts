@@ -41,12 +41,11 @@ export function pluginVolumes(world: World): Rule {
     mountsPluginVolume(kernel) {
       const rivals = world.hosts.filter((host) => host.kernel !== kernel && host.kernel.pluginHolders.size > 0);
       const [rival] = rivals;
+      const isAccepted = writtenOff.has(world.hostOf(kernel)) || rivals.every((host) => writtenOff.has(host));
       world.judge(
         'plugins',
         rival && `${kernel.machine.name} mounts it beside ${rival.name}`,
-        rival &&
-          rivals.every((host) => writtenOff.has(host)) &&
-          'a user has removed the other node, or drained it while it was gone',
+        rival && isAccepted && 'a user has removed one of the nodes, or drained it while it was gone',
       );
     },
   };
