@@ -228,6 +228,18 @@ test('a container of an earlier daemon keeps running even if no manager answers'
   assert.equal(sandboxes.size, 1);
 });
 
+test('a container that has ended before its start was reported does not run again', async () => {
+  const start = mock.fn(async () => {});
+  const state = () => ({ Status: 'exited', Running: false, ExitCode: 3 }) as ContainerState;
+  const wait = async () => ({ exitCode: 3, error: '' });
+  const evidence = () => Promise.reject(new SkeinError('NotFound', 'no log'));
+  const { controller } = scene({ runtime: { start, state, wait, evidence } });
+  await controller.prepare(never);
+  await controller.start(never);
+  assert.equal(start.mock.callCount(), 0);
+  await assert.rejects(controller.wait(never), /non-zero exit \(3\)/);
+});
+
 test('only a container that runs already does without a leader', async () => {
   const { controller, joined } = scene({ runtime: running() });
   await controller.prepare(never);

@@ -155,6 +155,8 @@ export class ContainerController implements TaskController {
   async start(signal: AbortSignal): Promise<void> {
     await this.#orShutdown(signal, async () => {
       const state = this.#context.runtime.state(this.containerId);
+      // An earlier daemon has started it, and it has ended since. Another start would run a job twice.
+      if (state.Status === 'exited') return await this.#untilHealthy(signal);
       if (state.Running) {
         // The container of an earlier daemon keeps running even if no manager answers, so there is no timeout.
         if (!usesHostNetwork(this.#task)) await this.#context.joined(signal);
