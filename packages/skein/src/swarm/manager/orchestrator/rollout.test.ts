@@ -101,6 +101,23 @@ test('stop-first never runs more tasks than replicas; start-first never fewer', 
   }
 });
 
+for (const fails of [false, true])
+  test(`a slot that a restart updates counts against the parallelism, ${fails ? 'but only once' : 'until its task runs'}`, async () => {
+    await using cluster = new TestCluster();
+    const id = deploy(cluster, { action: FailureAction.CONTINUE });
+    const crashed = cluster.running(id).find(({ slot }) => slot === 4n) as Task;
+    const isHeld = (task: Task) => image(task) === 'two' && task.slot === 4n;
+    cluster.behaviour = (task) => (isHeld(task) ? undefined : TaskState.RUNNING);
+    cluster.update(id, (spec) => setImage(spec, 'two'));
+    cluster.run(100);
+    cluster.report(crashed.id, TaskState.FAILED);
+    cluster.run(20_000);
+    assert.deepEqual(images(cluster, id), { one: 2, two: 1 });
+    cluster.behaviour = (task) => (fails && isHeld(task) ? TaskState.FAILED : TaskState.RUNNING);
+    cluster.run(20_000);
+    assert.deepEqual(images(cluster, id), { two: fails ? 3 : 4 });
+  });
+
 test('a replacement is held back until the old task has stopped, for a minute at most', async () => {
   for (const stopsAfterMs of [3000, Number.POSITIVE_INFINITY]) {
     await using cluster = new TestCluster();

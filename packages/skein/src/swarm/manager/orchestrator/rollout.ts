@@ -29,6 +29,8 @@ interface Progress {
   readonly total: number;
   /** Slots being replaced, with the new task. BOUNDED by the parallelism. */
   readonly busy: Map<string, string>;
+  /** Outdated slots that this update has not begun, with the task that a restart has given them since. BOUNDED by the slots. */
+  readonly ahead: Map<string, string | undefined>;
   /** When each task of this update was first seen running or ended. BOUNDED by the slots. */
   readonly seenUp: Map<string, number>;
   readonly made: Set<string>;
@@ -130,13 +132,15 @@ export class Rollouts {
       }
     }
     const parallelism = config.parallelism === 0n ? Number.POSITIVE_INFINITY : Number(config.parallelism);
+    const restarting = countRestarting(slots, outdated, progress);
     for (const slot of outdated) {
-      if (progress.busy.size >= parallelism || tx.isFull) break;
+      if (progress.busy.size + restarting >= parallelism || tx.isFull) break;
       if (progress.busy.has(slot.key)) continue;
       const current = slotsOf(tx, service).get(slot.key);
       if (!current || !needsWork(tx, service, current)) continue;
       const task = replace(tx, service, current, config, now);
       progress.busy.set(slot.key, task.id);
+      progress.ahead.delete(slot.key);
       if (!slot.tasks.some(({ id }) => id === task.id)) progress.made.add(task.id);
       if (!wantedTasks(current).some((old) => stateOf(old) === TaskState.RUNNING)) progress.reruns.add(task.id);
       // A task that already runs needs no waiting: continue at once.
@@ -195,6 +199,23 @@ function arrivingIn(slot: Slot): Task | undefined {
   return isOnItsWay && stateOf(task) < TaskState.RUNNING ? task : undefined;
 }
 
+/**
+ * A restart can update a slot before its turn. The slot counts against the parallelism until that task runs. Later restarts
+ * do not, or a task that always fails would hold the update up.
+ */
+function countRestarting(slots: readonly Slot[], outdated: readonly Slot[], { ahead }: Progress): number {
+  let count = 0;
+  for (const slot of new Set(slots).difference(new Set(outdated))) {
+    if (!ahead.has(slot.key)) continue;
+    const id = arrivingIn(slot)?.id;
+    if (id !== undefined && id === (ahead.get(slot.key) ?? id)) {
+      ahead.set(slot.key, id);
+      count++;
+    } else ahead.delete(slot.key);
+  }
+  return count;
+}
+
 function stillOutdated(tx: WriteTransaction, service: Service, { key }: Slot): boolean {
   const slot = slotsOf(tx, service).get(key);
   return slot !== undefined && needsWork(tx, service, slot);
@@ -206,6 +227,7 @@ function recover(service: Service, slots: readonly Slot[], outdated: readonly Sl
     specVersion: versionOf(service),
     total: outdated.length,
     busy: new Map(),
+    ahead: new Map(outdated.map(({ key }) => [key, undefined])),
     seenUp: new Map(),
     made: new Set(),
     reruns: new Set(),
