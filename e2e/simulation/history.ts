@@ -33,6 +33,11 @@ export class History {
     this.#add(text, '', false);
   }
 
+  /** It is no part of the digest. */
+  debug(text: string): void {
+    this.lines.push({ ms: this.#scheduler.now, text: `    ${text}`, isOfDaemon: true });
+  }
+
   loggerOf(process: Process, showsDebug: boolean): Logger {
     const log = (fields: unknown, message?: string): void => {
       if (process.isDead) return;
@@ -41,8 +46,7 @@ export class History {
     };
     const debug = (fields: unknown, message?: string): void => {
       if (!showsDebug || process.isDead) return;
-      const text = `    ${process.machine.name}: ${message} ${JSON.stringify(fields, readable)}`;
-      this.lines.push({ ms: this.#scheduler.now, text, isOfDaemon: true });
+      this.debug(`${process.machine.name}: ${message} ${JSON.stringify(fields, readable)}`);
     };
     return partOf<Logger>({ debug, info: log, warn: log, error: log });
   }

@@ -1,7 +1,11 @@
 /** One run: a swarm forms, lives through faults and commands, and has to come to rest. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
+import type { Service, Task } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import { NetworkSpecSchema } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { TaskState } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { containerOf } from '../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
+import type { StoreEvent } from '../../packages/skein/src/swarm/store/index.ts';
 import { application } from './application.ts';
 import { Commands } from './commands.ts';
 import { randomStory } from './random-story.ts';
@@ -69,12 +73,28 @@ async function changeServices({ dice }: World, { all }: Commands): Promise<void>
   }
 }
 
+function noteCommit({ history }: World, events: readonly StoreEvent[]): void {
+  for (const { table, action, object } of events) {
+    const { serviceAnnotations, slot, status, desiredState, spec } = object as Task;
+    const states = `${TaskState[status?.state ?? 0]}, wanted ${TaskState[desiredState]}`;
+    if (table === 'task')
+      history.debug(
+        `commit: ${action} ${serviceAnnotations?.name}.${slot}.${object.id} of ${containerOf(spec).image}: ${states}`,
+      );
+    if (table === 'service')
+      history.debug(
+        `commit: ${action} ${(object as Service).spec?.annotations?.name}: ${(object as Service).updateStatus?.message}`,
+      );
+  }
+}
+
 export async function play(world: World, plan: Plan): Promise<void> {
   world.observers.push(...rules.map((rule) => rule(world)), {
     started: ({ name, kernel, namespace }) =>
       world.history.note(`  ${name} starts on ${kernel.machine.name} at ${namespace?.links[0]?.address}`),
     stopping: ({ name, kernel }) => world.history.note(`  ${name} stops on ${kernel.machine.name}`),
   });
+  if (world.showsDebug) world.observers.push({ committed: (events) => noteCommit(world, events) });
   setInterval(() => {
     for (const rule of world.observers) rule.everySecond?.();
   }, 1_000);

@@ -63,6 +63,11 @@ function isAskedFor(tx: ReadTransaction, { serviceId, specVersion, serviceAnnota
   return service === undefined || (service.specVersion?.index ?? 0n) !== (specVersion?.index ?? 0n) || isMoved;
 }
 
+/** A replacement is dropped if the node of the former task returns before the leader knows that the replacement starts. */
+export const isSpare = ({ released }: World, tx: ReadTransaction, { serviceId, slot, status }: Task): boolean =>
+  (status?.state ?? 0) < TaskState.STARTING &&
+  tx.tasksByService(serviceId).some((former) => former.slot === slot && released.has(former.id));
+
 /** Notes in `world.released` the tasks whose node has let the leader give them up. It comes before the rules that ask. */
 export function releasedTasks(world: World): Rule {
   return {
@@ -96,7 +101,7 @@ export function grace(world: World): Rule {
     const container = world.running().find(({ taskId }) => taskId === task.id);
     // Updates of `web` have their own rule.
     if (!container || ['web', 'job'].includes(container.service)) return;
-    if (world.released.has(task.id) || isAskedFor(tx, task)) return;
+    if (world.released.has(task.id) || isSpare(world, tx, task) || isAskedFor(tx, task)) return;
     world.judge('grace', `the leader gives up ${container.name} on ${container.kernel.machine.name}`);
   }
 

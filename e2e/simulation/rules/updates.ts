@@ -2,16 +2,21 @@
  * An update of `web` replaces one slot at a time. With `start-first`, a slot keeps its healthy task until another one is healthy.
  * With `stop-first`, one slot may have a gap: the update has given up its healthy task, and the successor is not healthy yet.
  */
-import type { Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import type { Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import { TaskState, UpdateConfig_UpdateOrder } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
 import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
-import { givenUpBy } from './grace.ts';
+import { givenUpBy, isSpare } from './grace.ts';
+
+const replicasOf = (service: Service | undefined): bigint =>
+  service?.spec?.mode.case === 'replicated' ? service.spec.mode.value.replicas : 0n;
 
 export function updates(world: World): Rule {
   /** By slot: the tasks that it had when its gap began. */
   const gaps = new Map<bigint, Set<string>>();
+  /** The tasks that a service had when a user scaled it down. */
+  const scaledDown = new Set<string>();
   const isHealthy = ({ id }: Task): boolean =>
     world.running('web').some(({ taskId, health }) => taskId === id && health === 'healthy');
   const isWanted = ({ desiredState }: Task): boolean => desiredState <= TaskState.RUNNING;
@@ -25,11 +30,7 @@ export function updates(world: World): Rule {
   function judge(tx: ReadTransaction, task: Task): void {
     const tasks = tasksOf(tx, task.slot);
     const { spec } = tx.get('service', task.serviceId) ?? {};
-    if (!tasks.some(isWanted)) {
-      const slots = new Set(tx.tasksByService(task.serviceId).flatMap((each) => (isWanted(each) ? each.slot : [])));
-      const isScaledAway = spec?.mode.case === 'replicated' && slots.size >= spec.mode.value.replicas;
-      if (isScaledAway) return;
-    }
+    if (task.desiredState === TaskState.REMOVE && (scaledDown.has(task.id) || isSpare(world, tx, task))) return;
     let [violation, excuse]: Finding[] = [];
     const name = `web.${task.slot}.${task.id}`;
     if (world.released.has(task.id)) excuse = 'its node was down or drained';
@@ -49,6 +50,13 @@ export function updates(world: World): Rule {
   }
 
   return {
+    managerStarted({ control: { store } }) {
+      store.watch((events) => {
+        for (const { table, object, previous } of events)
+          if (table === 'service' && replicasOf(object as Service) < replicasOf(previous as Service | undefined))
+            for (const { id } of store.view((tx) => tx.tasksByService(object.id))) scaledDown.add(id);
+      });
+    },
     committed(events, { control }) {
       control.store.view((tx) => {
         for (const slot of gaps.keys())
