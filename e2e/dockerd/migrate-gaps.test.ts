@@ -1,16 +1,16 @@
 /**
  * `skein migrate` exits with 0 only if everything has arrived and runs: with objects that an engine refuses, power cuts, and
- * the journal of a release. The long form also cuts the power before every other step, with both image stores.
+ * the journal of a release. The long form has both image stores, and also cuts the power before the steps that the seed chooses.
  */
 
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
 import { dockerdSocket, type ImageStore } from '../support/dockerd.ts';
-import { MigratingSwarm, migrateTimeoutMs } from '../support/migration.ts';
+import { chooseSteps, MigratingSwarm, migrateTimeoutMs } from '../support/migration.ts';
 import { cutPower } from '../support/power-cut.ts';
 import { releaseBinary } from '../support/releases.ts';
 
@@ -20,7 +20,8 @@ const idle = '--stop-signal SIGKILL ubuntu sleep infinity';
 const slowStop = `trap 'trap "" TERM; if [ -e /data/slow ]; then rm /data/slow; sleep 12; seq 100000; echo flushed >>/data/log; fi; exit' TERM
 while :; do sleep 0.2; done`;
 
-async function migrateWithGaps(context: TestContext, store: ImageStore): Promise<void> {
+async function migrateWithGaps(context: TestContext, store: ImageStore, steps: readonly number[]): Promise<void> {
+  if (isLong) context.diagnostic(`seed ${testSeed()} cuts the power before the steps ${steps.join(', ')}`);
   const release = releaseBinary('0.2.0');
   await using swarm = await MigratingSwarm.start('migrate-gaps', 1, 1, '28', [store]);
   const { cluster } = swarm;
@@ -127,7 +128,7 @@ async function migrateWithGaps(context: TestContext, store: ImageStore): Promise
   // Otherwise, a power cut before the command has stopped it ends it for good, as on any host.
   if (isLong) docker('update --restart always ledger');
 
-  for (const step of isLong ? [2, 3, 4, 5, 6, 7, 8] : []) {
+  for (const step of steps) {
     await context.test(`a power cut before step ${step} of either direction loses nothing`, async () => {
       for (const flags of [[], ['--undo']]) {
         await swarm.killAt(host, flags.length > 0 ? Math.min(step, 6) : step, { flags, delayMs: 0 });
@@ -166,6 +167,7 @@ async function migrateWithGaps(context: TestContext, store: ImageStore): Promise
   });
 }
 
-for (const store of isLong ? (['classic', 'containerd'] as const) : (['classic'] as const))
+const stores: ImageStore[] = isLong ? ['classic', 'containerd'] : ['classic'];
+for (const [turn, store] of stores.entries())
   test(`skein migrate names what is missing, and completes the work when it is repeated: ${store} store`, (context) =>
-    migrateWithGaps(context, store));
+    migrateWithGaps(context, store, isLong ? chooseSteps([2, 3, 4, 5, 6, 7, 8], turn) : []));

@@ -1,6 +1,6 @@
 /**
- * Kills `skein migrate` in each of its steps, on a worker and on a locked manager with a random workload. The next run continues
- * or undoes.
+ * Kills `skein migrate` in the steps that the seed chooses, on a worker and on a locked manager with a random workload. The next
+ * run continues or undoes.
  */
 
 import assert from 'node:assert/strict';
@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
 import { type DockerdVersion, dockerdSocket, type ImageStore } from '../support/dockerd.ts';
-import { MigratingSwarm } from '../support/migration.ts';
+import { chooseSteps, MigratingSwarm } from '../support/migration.ts';
 import { deployRandomWorkload } from './migrate/random-workload.ts';
 
 const stepsThere = 8;
@@ -21,15 +21,18 @@ const silenceMs = 18_000;
 const secret = 'correct horse battery staple';
 const portOf = (host: string): number => 8000 + Number(host.replace('node', ''));
 
-async function killInEachStep(
+/** Repeats the command after each kill, until it ends by itself. */
+async function killInSteps(
   swarm: MigratingSwarm,
   host: string,
+  steps: readonly number[],
   flags: readonly string[],
   input = '',
 ): Promise<void> {
   const hasEnded = (): boolean => flags.includes('--undo') && !existsSync(join(swarm.directory(host), 'journal.json'));
+  const after = (reached: number): number => steps.find((step) => step > reached) ?? stepsThere + 1;
   for (let step: number | undefined = 0; step !== undefined && !hasEnded(); )
-    step = await swarm.killAt(host, step + 1, { flags, input });
+    step = await swarm.killAt(host, after(step), { flags, input });
 }
 
 async function deploy(swarm: MigratingSwarm): Promise<void> {
@@ -69,8 +72,10 @@ async function migrateWithKills(
   context: TestContext,
   version: DockerdVersion,
   store: ImageStore,
+  steps: readonly number[],
   undoneSteps: readonly number[],
 ): Promise<void> {
+  context.diagnostic(`seed ${testSeed()} continues after the steps ${steps}, and undoes after ${undoneSteps}`);
   await using swarm = await MigratingSwarm.start('migrate-kills', 2, 1, version, [store, 'classic']);
   const { cluster } = swarm;
   await deploy(swarm);
@@ -148,14 +153,14 @@ async function migrateWithKills(
     });
   }
   await context.test('a worker arrives', async () => {
-    await killInEachStep(swarm, 'node2', []);
+    await killInSteps(swarm, 'node2', steps, []);
     await assertWhole('node2', 'skeind');
     assert.doesNotMatch(cluster.must('node2', 'iptables-save'), /docker0|br-|:DOCKER /);
     assert.match(cluster.must('node2', 'ip address show skein0'), / 172\.17\.0\.1\/16 /);
   });
   const random = version === '28' ? await deployRandomWorkload(swarm) : undefined;
   const moveManager = (flags: readonly string[]): Promise<void> => {
-    const move = (): Promise<void> => killInEachStep(swarm, 'node1', flags, key);
+    const move = (): Promise<void> => killInSteps(swarm, 'node1', steps, flags, key);
     return random ? random.assertSurvives(move) : move();
   };
   await context.test(
@@ -193,8 +198,9 @@ const engines = [
   ['20.10', 'classic'],
 ] as const;
 for (const [index, [version, store]] of engines.entries()) {
-  // The seed shares the steps among the dockerds. Step 4 also tries the stand-in's heartbeats, so each gets it.
-  const undoneSteps = allSteps.filter((step) => step === 4 || (step + testSeed()) % engines.length === index);
-  test(`skein migrate continues or undoes after kill -9 in any step: dockerd ${version}, ${store} store`, (context) =>
-    migrateWithKills(context, version, store, undoneSteps));
+  // An undo is slow, so the dockerds share one choice of steps. Step 4 also tries the stand-in's heartbeats, so each gets it.
+  const share = chooseSteps(allSteps, 0).filter((step) => (step + testSeed()) % engines.length === index);
+  const undoneSteps = allSteps.filter((step) => step === 4 || share.includes(step));
+  test(`skein migrate continues or undoes after kill -9: dockerd ${version}, ${store} store`, (context) =>
+    migrateWithKills(context, version, store, chooseSteps(allSteps, index), undoneSteps));
 }

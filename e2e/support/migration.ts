@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually, skeinBinary } from './cluster.ts';
 import { type DockerdVersion, dockerdSocket, type ImageStore, startDockerd } from './dockerd.ts';
 
@@ -13,6 +14,16 @@ import { type DockerdVersion, dockerdSocket, type ImageStore, startDockerd } fro
 export const migrateTimeoutMs = 600_000;
 /** Each probe starts a `docker`. */
 const pollMs = 500;
+
+/**
+ * Chooses the steps that a long test interrupts: every third one, so three seeds in a row reach all. SKEIN_STEPS=all chooses all.
+ * @param turn of the lab in its file. The next lab gets the next third.
+ */
+export function chooseSteps(steps: readonly number[], turn: number): number[] {
+  const wanted = process.env.SKEIN_STEPS;
+  if (wanted !== undefined && wanted !== 'all') throw new Error(`SKEIN_STEPS is "${wanted}": use "all", or unset it`);
+  return steps.filter((step) => wanted === 'all' || step % 3 === (testSeed() + turn) % 3);
+}
 
 export class MigratingSwarm implements AsyncDisposable {
   readonly cluster: Cluster;
