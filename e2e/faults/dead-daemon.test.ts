@@ -5,11 +5,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
-import { Cluster } from '../support/cluster.ts';
+import { Cluster, labDefaults } from '../support/cluster.ts';
 import { until } from '../support/patience.ts';
-import { watchPing } from './keeper/observers.ts';
+import { watchNames, watchPing } from './keeper/observers.ts';
 
-const longOutageMs = 600_000;
+/** uncached.long.ts repeats this test without the flow cache, and does not wait again. */
+const longOutageMs = isLong && labDefaults.cachesFlows ? 600_000 : 0;
 /** Answers with the name of its node. */
 const server = 'mkdir /w; echo $NODE >/w/index.html; exec busybox httpd -f -p 80 -h /w';
 /** Asks its arguments in turn, and prints one line for each answer, also for an error of several lines. */
@@ -66,6 +67,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
   const database = await container('node2', 'db');
   const pid = docker(`inspect -f {{.State.Pid}} ${old}`);
   const assertNoLoss = await watchPing(cluster, 'node1', pid, await address('db', 'shared'));
+  const assertNamesResolved = watchNames(cluster, 'node2', await onNode2('db', '{{.State.Pid}}'), { db: 1 });
 
   await lab.stopDaemon('node2', 'SIGKILL');
   const log = join(lab.host('node2').paths.run, 'skein/keeper/keeper.log');
@@ -87,7 +89,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
     assert.equal(exitCode, 1);
   });
 
-  if (isLong) await sleep(longOutageMs);
+  await sleep(longOutageMs);
   const targets = ['db', 'tasks.db', db, 'vault', virtualIp, vault];
   let fresh = '';
   let firstAnswers = 0;
@@ -110,7 +112,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
     await until('the name is gone', () => cluster.run('node1', `docker exec ${old} nslookup brief.`).exitCode !== 0);
   });
 
-  await t.test('no request or packet is lost, also while the next daemon adopts the containers', async () => {
+  await t.test('no request, lookup or packet is lost, also while the next daemon adopts the containers', async () => {
     const keepersCopy = join(lab.host('node2').paths.run, 'skein/keeper/overlay');
     assert.ok(existsSync(keepersCopy));
     await lab.startDaemon('node2');
@@ -120,7 +122,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
     await until('the replaced task has stopped', () => get(old, 'member-node2') === '');
     assert.equal(await container('node2', 'db'), database);
     assert.match(cluster.must('node2', `docker exec ${database} nslookup db.`), /^Address: 10\./m);
-    await assertNoLoss();
+    await Promise.all([assertNoLoss(), assertNamesResolved()]);
     const all = [...answers(old).slice(warmUp), ...answers(fresh).slice(firstAnswers)];
     t.diagnostic(`${all.length} requests`);
     assert.deepEqual(

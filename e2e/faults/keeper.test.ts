@@ -13,8 +13,8 @@ import { until } from '../support/patience.ts';
 import { watchNames, watchPing } from './keeper/observers.ts';
 import { Printers } from './keeper/printers.ts';
 
-/** Long enough for gossip to declare a silent daemon dead. */
-const awayMs = isLong ? 600_000 : 7_000;
+/** Long enough for gossip to declare a silent daemon dead. In the long form, the keeper also gives up on its return. */
+const awayMs = isLong ? 70_000 : 7_000;
 const sleeper = '--no-resolve-image --stop-signal KILL ubuntu sleep infinity';
 /** A DNS server that answers every question with 192.0.2.7. */
 const upstream = `const socket = require('dgram').createSocket('udp4').bind(53, '127.0.0.53');
