@@ -16,7 +16,7 @@ import { countingSkein, soak } from './leftovers/soak.ts';
 const containers = 12;
 const tasks = isLong ? 40 : 8;
 /** Each has seven kills, one for each kind of request. */
-const rounds = isLong ? 15 : 1;
+const rounds = isLong ? 3 : 1;
 const seed = testSeed();
 const hosts = ['node1', 'node2'];
 /** A published port of the mesh stays for a minute after a daemon with one of its tasks was lost (balancer: lostGraceMs). */

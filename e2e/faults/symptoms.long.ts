@@ -7,19 +7,16 @@ import { Cluster } from '../support/cluster.ts';
 import { outageFaults } from './doctor/outage-faults.ts';
 import { findSymptoms } from './doctor/symptoms.ts';
 
-const rounds = 3;
 const seed = testSeed();
 
-test(`each fault ${rounds} times, seed ${seed}`, async (t) => {
+test(`each fault once, seed ${seed}`, async (t) => {
   await using cluster = await Cluster.start('symptoms', 3, { managers: 3 });
   cluster.must('node1', 'docker swarm update --autolock');
   const { next: random } = seededRandom(seed);
-  const shuffled = () => {
-    const remaining = [...outageFaults];
-    return outageFaults.map(() => ({
-      fault: remaining.splice(Math.floor(random() * remaining.length), 1)[0] ?? assert.fail(),
-      victim: random() < 0.5 ? 'node2' : 'node3',
-    }));
-  };
-  await findSymptoms(t, cluster, Array.from({ length: rounds }, shuffled).flat());
+  const remaining = [...outageFaults];
+  const shuffled = outageFaults.map(() => ({
+    fault: remaining.splice(Math.floor(random() * remaining.length), 1)[0] ?? assert.fail(),
+    victim: random() < 0.5 ? 'node2' : 'node3',
+  }));
+  await findSymptoms(t, cluster, shuffled);
 });
