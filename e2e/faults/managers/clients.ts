@@ -39,6 +39,8 @@ export class ManagerClients {
   /** Times of acknowledged writes, in ms since the epoch. */
   readonly writes: number[] = [];
   readonly errors: string[] = [];
+  /** Number of calls that got no answer. */
+  unanswered = 0;
   readonly #sockets: readonly string[];
   readonly #random: () => number;
   readonly #prefix: string;
@@ -174,6 +176,7 @@ export class ManagerClients {
     const others = this.#sockets.filter((socket) => socket !== client.silent);
     const socket = client.home ?? others[Math.floor(this.#random() * others.length)] ?? '';
     const answer = await call(socket, method, path, body, callTimeoutMs).catch(() => undefined);
+    if (answer === undefined) this.unanswered++;
     client.silent = answer === undefined ? socket : undefined;
     return answer;
   }

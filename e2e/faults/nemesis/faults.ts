@@ -14,6 +14,8 @@ export interface Target {
   /** Differs between faults that overlap. */
   readonly id: string;
   readonly lastsMs: number;
+  /** After `lastsMs`, the fault goes on until this resolves. */
+  readonly hold?: (() => Promise<unknown>) | undefined;
   readonly host: string;
   /** For a fault between two hosts. */
   readonly other?: string;
@@ -26,6 +28,11 @@ export function processesOf({ lab }: Cluster, host: string, name: string): numbe
   return allProcesses().filter((pid) => processFile(pid, 'comm') === `${name}\n` && processLink(pid, 'ns/mnt') === own);
 }
 
+async function last({ lastsMs, hold }: Target): Promise<void> {
+  await sleep(lastsMs);
+  await hold?.();
+}
+
 const kill =
   (name: string): Fault =>
   async (cluster, { host }) => {
@@ -34,19 +41,19 @@ const kill =
 
 const freeze =
   (name: string): Fault =>
-  async (cluster, { host, lastsMs }) => {
-    const pids = processesOf(cluster, host, name);
+  async (cluster, target) => {
+    const pids = processesOf(cluster, target.host, name);
     for (const pid of pids) signalProcess(pid, 'SIGSTOP');
-    await sleep(lastsMs);
+    await last(target);
     for (const pid of pids) signalProcess(pid, 'SIGCONT');
   };
 
 const without =
   (end: (cluster: Cluster, host: string) => Promise<void>): Fault =>
-  async (cluster, { host, lastsMs }) => {
-    await end(cluster, host);
-    await sleep(lastsMs);
-    await cluster.lab.startDaemon(host);
+  async (cluster, target) => {
+    await end(cluster, target.host);
+    await last(target);
+    await cluster.lab.startDaemon(target.host);
   };
 
 /** Describes packets in the words of nft(8). */
@@ -67,7 +74,7 @@ const drop =
       'nft',
       `${table} { chain drops { type filter hook forward priority 0; ${rules.join(' ')} }; }`,
     ]);
-    await sleep(target.lastsMs);
+    await last(target);
     await cluster.mustAsync('underlay', ['nft', `delete ${table}`]);
   };
 
