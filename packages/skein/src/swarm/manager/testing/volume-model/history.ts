@@ -20,11 +20,15 @@ import { isPrunable } from '../../volumes/needs.ts';
 import { setImage } from '../cluster.ts';
 import { emptyDisk, type FakeDisk } from '../volume-nodes.ts';
 import { taskOf, withVolumes } from '../volume-specs.ts';
+import type { Tally } from './tally.ts';
 import { nodeIds, World } from './world.ts';
 
 const steps = 16;
 /** For the last restart, which waits five seconds, and the last move. */
 const settleTicks = 30;
+
+/** The name of an action, its node, and the ticks that pass after it. */
+export type Step = readonly [action: string, node: string, ticks: number];
 
 export class History {
   readonly #world: World;
@@ -36,10 +40,11 @@ export class History {
   /** By node: the disk that it has booted without. */
   readonly #unmounted = new Map<string, FakeDisk>();
 
-  static async play(draw: World['draw']): Promise<World['ledger']['checks']> {
-    await using world = new World(draw);
+  /** @param script replaces the random steps, for an order that is too rare by chance. */
+  static async play(draw: World['draw'], tally: Tally, script?: readonly Step[]): Promise<void> {
+    await using world = new World(draw, tally);
     try {
-      await new History(world).#play();
+      await new History(world).#play(script);
     } catch (cause) {
       const disks = world.nodes.all.flatMap(([id, { volumes }]) =>
         [...volumes].map(
@@ -58,7 +63,6 @@ export class History {
         );
       throw new Error([cause, ...world.history, ...disks, ...claims, ...tasks].join('\n  '), { cause });
     }
-    return world.ledger.checks;
   }
 
   private constructor(world: World) {
@@ -77,7 +81,7 @@ export class History {
         for (const volume of volumes) this.#world.ledger.moved(from, volume);
   }
 
-  async #play(): Promise<void> {
+  async #play(script: readonly Step[] | undefined): Promise<void> {
     const world = this.#world;
     await world.restartLoops();
     world.note(`${this.#policy}, ${this.#volumes}`);
@@ -88,11 +92,13 @@ export class History {
     const actions = Object.entries(this.#actions()).flatMap(([name, [weight, act]]) =>
       Array.from({ length: weight }, () => ({ name, act })),
     );
-    for (let step = 0; step < steps; step++) {
-      const [{ name, act }, node] = [this.#pick(actions), this.#pick(nodeIds)];
+    for (let step = 0; step < (script?.length ?? steps); step++) {
+      const [wanted, place, ticks] = script?.[step] ?? [];
+      const { name, act } = this.#pick(actions.filter((each) => each.name === (wanted ?? each.name)));
+      const node = place ?? this.#pick(nodeIds);
       world.note(`> ${name} (${node})`);
       await act(node);
-      await world.pass(this.#pick([0, 1, 1, 2, 3, 6, 18]));
+      await world.pass(ticks ?? this.#pick([0, 1, 1, 2, 3, 6, 18]));
     }
     await this.#recover();
   }
@@ -231,8 +237,8 @@ export class History {
     const index = world.draw(this.#backups.length);
     world.note(`  backup ${index}`);
     await world.endCommands();
-    world.ledger.isRestored = true;
     await this.#backups[index]?.();
+    world.ledger.causes.restored();
     for (const [id, { outages, containers }] of world.nodes.all) {
       if (!this.#hasNode(id) || (outages > 0 && containers.size === 0)) world.setHost(id, 'off');
       else world.setHost(id, outages > 0 ? 'no daemon' : 'up');
@@ -341,16 +347,11 @@ export class History {
     this.#followAdvice();
     await world.pass(settleTicks / 3);
     const isMoving = world.store.view(movesIn).some(isUnderWay);
-    const silent = world
-      .tasks()
-      .find(
-        (task) =>
-          isWanted(task) &&
-          task.desiredState > TaskState.READY &&
-          stateOf(task) < TaskState.READY &&
-          !/"skein volume|label skein/.test(task.status?.err ?? ''),
-      );
-    if (silent && !isMoving)
-      throw new Error(`${silent.serviceAnnotations?.name} waits without advice: ${silent.status?.err}`);
+    for (const task of world.tasks().filter((each) => isWanted(each) && each.desiredState > TaskState.READY)) {
+      const reason = stateOf(task) < TaskState.READY ? (task.status?.err ?? '') : undefined;
+      const isSilent = reason !== undefined && !/"skein volume|label skein/.test(reason);
+      const excuse = isMoving && /is moving to/.test(reason ?? '') && 'the task waits for a move';
+      world.ledger.judge('advice', isSilent && `${task.serviceAnnotations?.name} says "${reason}"`, excuse);
+    }
   }
 }

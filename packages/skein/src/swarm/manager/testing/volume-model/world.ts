@@ -10,6 +10,7 @@ import { TestCluster } from '../cluster.ts';
 import { FakeNodes } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
 import { Ledger } from './ledger.ts';
+import { Tally } from './tally.ts';
 
 export const nodeIds = ['n1', 'n2', 'n3'];
 const tickMs = 400;
@@ -23,6 +24,7 @@ interface Container {
 export class World extends TestCluster {
   readonly nodes = new FakeNodes(this.clock, nodeIds);
   readonly ledger: Ledger = new Ledger(this);
+  readonly tally: Tally;
   readonly history: string[] = [];
   /** A command dies with its manager. */
   #session = new AbortController();
@@ -38,8 +40,9 @@ export class World extends TestCluster {
     now: this.clock.date,
   });
 
-  constructor(draw: World['draw']) {
+  constructor(draw: World['draw'], tally = new Tally()) {
     super();
+    this.tally = tally;
     this.draw = draw;
     this.nodeVolumes = this.nodes.api;
     for (const id of nodeIds) this.addNode(id);
@@ -84,6 +87,7 @@ export class World extends TestCluster {
   /** @param how without its daemon, a host keeps its containers. */
   setHost(nodeId: string, how: 'up' | 'off' | 'no daemon'): void {
     const node = this.nodes.get(nodeId);
+    if (how === 'up' && node.outages > 0) this.ledger.causes.returned(nodeId);
     node.outages = Number(how !== 'up');
     if (how === 'off') for (const id of node.containers.keys()) this.#end(id);
     if (!this.store.view((tx) => tx.get('node', nodeId))) return;
@@ -130,7 +134,6 @@ export class World extends TestCluster {
     if (this.#containers.has(task.id)) return TaskState.RUNNING;
     if (!isWanted(task)) return TaskState.SHUTDOWN;
     if (state === TaskState.RUNNING) return TaskState.FAILED;
-    if (state === TaskState.ASSIGNED) this.ledger.assigned(task);
     const refusal = node.admit(task, 'prepare');
     if (refusal) return refusal;
     if (state < TaskState.READY || task.desiredState < TaskState.RUNNING) return TaskState.READY;
