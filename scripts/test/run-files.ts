@@ -68,6 +68,8 @@ async function runLane(root: string, batch: Batch, report: Writable, stop?: Abor
     else result.failures.push(`${event.name}: skipped (${omission}), but not listed in scripts/test/skips.ts`);
   });
   stream.on('test:fail', (event) => {
+    // A `todo` test shows a known fault, so only its pass fails the run.
+    if (event.todo !== undefined && event.todo !== false) return;
     if (event.details.type !== 'suite' || event.nesting === 0)
       resultOf(event).failures.push(event.name + seedNote + reasonOf(event.details.error));
   });
