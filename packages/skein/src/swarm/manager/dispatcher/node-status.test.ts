@@ -36,6 +36,20 @@ test('the grace of a new leader lasts while other nodes still return', async (t)
   assert.deepEqual(down(), ['gone']);
 });
 
+test('a new leader does not forget that a host which was gone answers again', async (t) => {
+  const [clock, logger] = [new TestClock(Date.now()), silentLogger()];
+  using store = openStore({ path: ':memory:', logger });
+  const status = { state: NodeStatus_State.DOWN, message: 'host does not answer', hostAnswers: true };
+  store.update((tx) => tx.create('node', create(NodeSchema, { id: 'back', status })));
+  const statuses = new NodeStatuses(store, clock, logger);
+  t.after(() => statuses.close());
+  statuses.start(5_000);
+  const stored = () => store.view((tx) => tx.get('node', 'back'))?.status;
+  assert.equal(stored()?.hostAnswers, true);
+  await clock.advanceAsync(15_000);
+  assert.deepEqual([stored()?.message, stored()?.hostAnswers], ['heartbeat failure', true]);
+});
+
 test('the new leader of a large swarm writes nothing for workers that return, and gives the others up as late as ever', async (t) => {
   const clock = new TestClock(Date.now());
   const logger = silentLogger();

@@ -64,7 +64,7 @@ export class NodeStatuses {
     for (const stored of nodes) {
       const { id, status } = stored;
       if (status?.state === NodeStatus_State.DOWN) {
-        if (status.message === messages.hostGone) this.hostGone(id, heartbeatPeriodMs * gracePeriods);
+        if (status.message === messages.hostGone) this.#missHeartbeats(id, heartbeatPeriodMs * gracePeriods);
         else this.#orphanLater(id);
         continue;
       }
@@ -113,10 +113,15 @@ export class NodeStatuses {
   hostGone(nodeId: string, graceMs: number): void {
     this.#insist(nodeId, () => {
       this.down(nodeId, messages.hostGone, false);
-      this.#after(nodeId, graceMs, () => {
-        const isBack = this.#store.view((transaction) => transaction.get('node', nodeId)?.status?.hostAnswers);
-        this.down(nodeId, messages.heartbeatFailure, isBack ?? false);
-      });
+      this.#missHeartbeats(nodeId, graceMs);
+    });
+  }
+
+  /** Changes the message of a node whose host was gone. That host may answer again by then, or already. */
+  #missHeartbeats(nodeId: string, graceMs: number): void {
+    this.#after(nodeId, graceMs, () => {
+      const isBack = this.#store.view((transaction) => transaction.get('node', nodeId)?.status?.hostAnswers);
+      this.down(nodeId, messages.heartbeatFailure, isBack ?? false);
     });
   }
 
