@@ -108,6 +108,24 @@ export const stories: Record<string, Plan> = {
     },
   },
 
+  // The promoted node asks the former leader first, whose host does not even refuse the connection.
+  'leader-loses-its-power-before-a-manager-joins': {
+    hosts: 4,
+    managers: 3,
+    async story(world, user) {
+      const [off, host] = [world.leader as Host, lastHost(world)];
+      await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
+      for (const end = world.now + 60_000; !host.hasManagerFiles && world.now < end; ) await sleep(1);
+      using _off = off.trouble('host');
+      off.cutPower(70_000);
+      world.check(
+        'a promotion needs only a quorum',
+        await world.until(() => !host.manager && 'node4 is no manager', 40_000),
+      );
+      await sleep(70_000);
+    },
+  },
+
   'leader-dies-after-a-promotion': {
     hosts: 2,
     managers: 1,

@@ -1,6 +1,6 @@
 /** The calls with which a manager joins and leaves. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, createClient } from '@connectrpc/connect';
+import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import * as z from 'zod';
 import { RpcError, retryMs } from '../../../base/index.ts';
 import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
@@ -9,6 +9,7 @@ import type { Invitation } from '../../replication/index.ts';
 
 /** Errors that another attempt may overcome: another manager is joining, or nobody leads for a moment. */
 const temporary = ['Unavailable', 'Aborted', 'Unknown', 'Canceled', 'DeadlineExceeded'];
+const connectTimeoutMs = 10_000;
 
 const invitationShape = z.object({ incarnation: z.number(), managers: z.array(z.string()) });
 
@@ -75,9 +76,15 @@ async function ask<T>(
 ): Promise<T> {
   const { rootCa, certificate, key } = identity.credentials;
   using connection = connectManager(address, { rootCa, serverName: managerRole, client: { certificate, key } });
+  // A host that is off does not refuse the connection, and would use up the time for the other managers.
+  const dialing = setTimeout(() => {
+    if (!connection.isOpen) connection.abort(new ConnectError('no answer', Code.DeadlineExceeded));
+  }, connectTimeoutMs);
   try {
     return await question(createClient(Managers, connection.transport));
   } catch (error) {
     throw connection.error(error);
+  } finally {
+    clearTimeout(dialing);
   }
 }
