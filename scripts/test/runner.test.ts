@@ -64,6 +64,13 @@ test('a skip that is not listed fails the run, in whatever way it is asked for',
   assert.equal(status, 1);
 });
 
+test('a todo test that fails is a known fault, and fails no run', () => {
+  const { lines, status } = runTest(
+    "test('good', () => {}); test('known', { todo: true }, () => { throw new Error('not yet'); });",
+  );
+  assert.deepEqual({ lines, status }, { lines: ['1 passed, 0 failed, 0 skipped'], status: 0 });
+});
+
 test('property tests have a fixed seed', () => {
   const { lines, status } = runTest(
     "test('seed', () => { if (fc.readConfigureGlobal().seed !== 2026) throw new Error(); });",
