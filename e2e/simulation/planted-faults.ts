@@ -27,7 +27,7 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   ],
   // Names and addresses do not outlast their daemon.
   reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
-  names: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(-1);'],
+  names: ['gossip/src/networkdb/newcomers.ts', 'if (each !== newest) this.#end(each);', 'if (false) this.#end(each);'],
   addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
   database: ['skein/src/swarm/spec/volumes.ts', "(waits ? 'wait' : 'follow')", "'follow'"],
   writers: ['skein/src/tasks/executor/exclusive-slots.ts', 'other of this.#runtime.running()', 'other of []'],
@@ -82,18 +82,23 @@ export const oldFaults: Record<string, Fault> = {
   ],
 };
 
-/** Call it before the product is loaded. It ends the process if the name is not listed, or the product has changed there. */
-export function plant(name: string): void {
-  const faults: Record<string, Fault> = { ...faultsOfRules, ...oldFaults };
-  const [file, right = '', wrong = ''] = faults[name] ?? [];
-  if (file === undefined) refuse(`--plant is "${name}": use one of ${Object.keys(faults).join(', ')}`);
-  const wanted = import.meta.resolve(`../../packages/${file}`);
-  const source = readFileSync(fileURLToPath(wanted), 'utf8');
+export const plantedFaults: Record<string, Fault> = { ...faultsOfRules, ...oldFaults };
+
+/** @returns a file of the product with the fault. It ends the process if the name is not listed, or the product has changed there. */
+export function withFault(name: string): { url: string; source: string } {
+  const [file, right = '', wrong = ''] = plantedFaults[name] ?? [];
+  if (file === undefined) refuse(`--plant is "${name}": use one of ${Object.keys(plantedFaults).join(', ')}`);
+  const url = import.meta.resolve(`../../packages/${file}`);
+  const source = readFileSync(fileURLToPath(url), 'utf8');
   if (!source.includes(right)) refuse(`${file} no longer contains "${right}": update planted-faults.ts`);
+  return { url, source: source.replace(right, () => wrong) };
+}
+
+/** Call it before the product is loaded. */
+export function plant(name: string): void {
+  const { url: wanted, source } = withFault(name);
   registerHooks({
     load: (url, context, next) =>
-      url === wanted
-        ? { format: 'module-typescript', source: source.replace(right, () => wrong), shortCircuit: true }
-        : next(url, context),
+      url === wanted ? { format: 'module-typescript', source, shortCircuit: true } : next(url, context),
   });
 }

@@ -114,7 +114,7 @@ async function demotionWhileAway(world: World, user: Commands, host: Host): Prom
   const { dice } = world;
   const fault = inject(
     world,
-    dice.pick(['kill', 'pause', 'partition'] as const) ?? 'kill',
+    dice.pick(['kill', 'kill', 'pause', 'partition'] as const) ?? 'kill',
     host,
     dice.span(8_000, 30_000),
   );
@@ -158,7 +158,8 @@ async function keepWriting(world: World, user: Commands, end: number): Promise<v
 async function underFaults(world: World, user: Commands, style: Style): Promise<void> {
   const { dice } = world;
   const host = dice.pick(world.hosts.slice(1));
-  if (host?.manager && dice.chance(0.5)) await demotionWhileAway(world, user, host);
+  const other = dice.pick(world.managers().slice(1));
+  if (other && dice.chance(0.6)) await demotionWhileAway(world, user, other);
   // These have deadlines, which faults would excuse.
   for (let left = dice.between(0, 8); left > 0; left--)
     await give(world, user, dice.chance(0.8) ? 'change a role' : 'rotate the root', host);

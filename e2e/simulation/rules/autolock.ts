@@ -6,6 +6,8 @@ import { isLocked, ManagerKeys, parseUnlockKey } from '../../../packages/skein/s
 import type { Host } from '../host.ts';
 import type { Rule, World } from '../world.ts';
 
+const pollMs = 10;
+
 function opens({ disk }: Host, key: string): boolean {
   const directory = join(disk.directory, 'swarm');
   try {
@@ -19,8 +21,19 @@ function opens({ disk }: Host, key: string): boolean {
 export function autolock(world: World): Rule {
   const keys = world.unlockKeys;
   const unlocking = new Set<Host>();
-  /** The nodes that have been managers, and the pairs of such a node and a later key that were counted as a case. */
-  const [promoted, counted] = [new Set<string>(), new Set<string>()];
+  /** The pairs of a node and a later key that were counted as a case. */
+  const counted = new Set<string>();
+  const laterKeys = ({ nodeId }: Host): string[] =>
+    [...keys].flatMap(([key, workers]) => (workers.has(nodeId) ? key : []));
+
+  function judgeDemoted(host: Host): void {
+    // A host that joins again has the key before its new ID.
+    for (const key of host.troubledMs(0, 'left') > 0 ? [] : laterKeys(host)) {
+      const has = opens(host, key);
+      if (has || !counted.has(host.nodeId + key)) world.judge('demoted', has && `${host.name} has a later unlock key`);
+      counted.add(host.nodeId + key);
+    }
+  }
 
   async function unlock(host: Host): Promise<void> {
     const key = keys.keys().find((each) => opens(host, each));
@@ -34,10 +47,8 @@ export function autolock(world: World): Rule {
     managerStarted({ control: { store } }) {
       store.watch((events) => {
         for (const { object } of events.filter(({ table }) => table === 'node'))
-          if (store.view((tx) => tx.get('node', object.id))?.role === NodeRole.MANAGER) {
-            promoted.add(object.id);
+          if (store.view((tx) => tx.get('node', object.id))?.role === NodeRole.MANAGER)
             for (const workers of keys.values()) workers.delete(object.id);
-          }
       });
     },
     everySecond() {
@@ -47,13 +58,9 @@ export function autolock(world: World): Rule {
           world.scheduler.after(1_000, () => locked[Symbol.dispose]());
           if (!unlocking.has(host)) void unlock(host);
         }
-        if (host.node?.status().nodeId !== host.nodeId) continue;
-        for (const [key] of keys.entries().filter(([, workers]) => workers.has(host.nodeId))) {
-          const has = opens(host, key);
-          if (has || (promoted.has(host.nodeId) && !counted.has(host.nodeId + key)))
-            world.judge('demoted', has && `${host.name} has a later unlock key`);
-          counted.add(host.nodeId + key);
-        }
+        // A demoted manager that returns deletes its files within moments.
+        if (host.hasManagerFiles && laterKeys(host).length > 0)
+          for (let ms = 0; ms < 1_000; ms += pollMs) setTimeout(() => judgeDemoted(host), ms);
       }
     },
   };

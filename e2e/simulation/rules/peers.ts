@@ -27,7 +27,8 @@ export function formerNames(world: World): Rule {
       }
       for (const host of world.hosts.filter(reportOf))
         for (const other of world.hosts.filter((each) => each !== host && reportOf(each))) {
-          const peers = livingPeers(host);
+          // A suspect keeps its records.
+          const peers = reportOf(host)?.peers.filter(({ state }) => state === 'alive' || state === 'suspect') ?? [];
           const addresses = peers.filter(({ name }) => owners.get(name) === other).map(({ address }) => address);
           const isShared = addresses.some((shared) => peers.filter(({ address }) => address === shared).length > 1);
           // Later seconds are checked, but would be cases only in name.

@@ -33,8 +33,8 @@ interface Pair {
 
 export function reach(world: World): Rule {
   const pairs = new Map<string, Pair>();
-  /** By the address of a task. */
-  const hosts = new Map<string, Host>();
+  /** By address. */
+  const containers = new Map<string, Container>();
   const serves = ({ state, taskId }: Container): boolean => state === 'running' && !world.unwanted.has(taskId);
 
   const lastOutOfGossip = new Map<Kernel, number>();
@@ -42,12 +42,16 @@ export function reach(world: World): Rule {
     world.hostOf(kernel).troubledMs(detectionMs, 'away', 'restart') > 0 ||
     (lastOutOfGossip.get(kernel) ?? -Infinity) >= world.now - detectionMs;
 
-  /** A task without a daemon is only the last resort. So the virtual IP may lead to a lost host until the client's gossip has noticed. */
+  /** A task without a daemon is only the last resort. So the virtual IP may lead to an ended task until the client's daemon notices. */
   function awaitsDetection({ client, server }: Pair, addresses: readonly string[]): Finding {
-    const limitMs = detectionMs + world.hostOf(client.kernel).troubledMs(detectionMs, 'away', 'restart');
-    const lost = addresses.map((address) => hosts.get(address)?.troubledMs(limitMs, 'host') ?? 0);
-    const awaits = lost.length > 0 && wasOut(server) && lost.every((lostMs) => lostMs > 0 && lostMs <= limitMs);
-    return awaits && "its daemon is away, and the client's has not noticed yet that the other task's host is lost";
+    const awayMs = world.hostOf(client.kernel).troubledMs(detectionMs, 'away', 'restart');
+    const isUnnoticed = (address: string): boolean => {
+      const other = containers.get(address);
+      const lostMs = other ? world.hostOf(other.kernel).troubledMs(detectionMs + awayMs, 'host') : 0;
+      return lostMs > 0 ? lostMs <= detectionMs + awayMs : other?.state === 'exited' && awayMs > 0;
+    };
+    const awaits = addresses.length > 0 && wasOut(server) && addresses.every(isUnnoticed);
+    return awaits && "its daemon is away, and the client's cannot know yet that the other tasks have ended";
   }
 
   /** @param kernel the host whose virtual IPs have changed. Without it, a second has passed. */
@@ -69,7 +73,7 @@ export function reach(world: World): Rule {
   }
 
   return {
-    started: ({ namespace, kernel }) => void hosts.set(namespace?.links[0]?.address ?? '', world.hostOf(kernel)),
+    started: (container) => void containers.set(container.namespace?.links[0]?.address ?? '', container),
     virtualIpsChanged: judge,
     everySecond() {
       for (const { daemon, kernel } of world.hosts)
