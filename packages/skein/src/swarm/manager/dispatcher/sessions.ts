@@ -179,15 +179,24 @@ export class SessionTable {
     clock.clearTimeout(entry.expiry);
     const graceMs = periodMs * Math.max(entry.periods, entry.isPatient ? overloadPeriods.grace : 0);
     entry.expiresAt = clock.date() + graceMs;
-    entry.expiry = clock.setTimeout(() => {
-      const isNewlyOverloaded = !entry.isPatient && isOverloaded();
-      if (isNewlyOverloaded || clock.date() - entry.expiresAt > stallMs) {
-        entry.isPatient ||= isNewlyOverloaded;
+    /** A timer that is late shows that this manager stood still. */
+    const after = (ms: number, action: () => void): void => {
+      const dueAt = clock.date() + ms;
+      entry.expiry = clock.setTimeout(
+        () => (clock.date() - dueAt > stallMs ? this.#arm(entry, periodMs) : action()),
+        ms,
+      );
+    };
+    const expire = (): void => {
+      if (!entry.isPatient && isOverloaded()) {
+        entry.isPatient = true;
         this.#arm(entry, periodMs);
         return;
       }
       this.end(entry.nodeId);
       expired(entry.nodeId);
-    }, graceMs);
+    };
+    // A single timer would miss a standstill that ends just as the grace does.
+    after(graceMs - periodMs, () => after(periodMs, expire));
   }
 }
