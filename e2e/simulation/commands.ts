@@ -43,10 +43,7 @@ export class Commands extends User {
       this.#webCommands++;
       return this.updateService('rollback', 'web');
     },
-    scale: () => {
-      this.#webCommands++;
-      return this.#scale('web', this.world.dice.between(1, 5));
-    },
+    scale: () => this.#scaleWeb(this.world.dice.between(1, 5)),
     'stop and start': async () => {
       const name = this.#pickWriter();
       await this.#scale(name, 0);
@@ -73,6 +70,8 @@ export class Commands extends User {
         await this.updateNode('drain', host, { availability: NodeSpec_Availability.DRAIN });
         await this.#wait();
         await this.insist(() => this.updateNode('activate', host, { availability: NodeSpec_Availability.ACTIVE }));
+        // The tasks are spread unevenly now, so fewer replicas leave gaps between the slots.
+        if (this.world.dice.chance(0.4)) await this.#scaleWeb(2);
       }),
     // The first host stays a manager, so that the others can always find one.
     'change a role': (wanted?: Host) =>
@@ -133,6 +132,11 @@ export class Commands extends User {
     return this.updateService(`scale ${count}`, name, ({ mode }) =>
       Object.assign(mode.value ?? {}, { replicas: BigInt(count) }),
     );
+  }
+
+  #scaleWeb(count: number): Outcome {
+    this.#webCommands++;
+    return this.#scale('web', count);
   }
 
   #wait(): Promise<void> {

@@ -124,6 +124,29 @@ async function demotionWhileAway(world: World, user: Commands, host: Host): Prom
   await comeToRest(world);
 }
 
+/** Tasks have to leave a dead host soonest when nothing else is wrong. It hits the leader if other managers can take over. */
+async function lonePowerCut(world: World): Promise<void> {
+  const { dice } = world;
+  await comeToRest(world);
+  await sleep(6_000);
+  const managers = world.managers();
+  const hosts = world
+    .running()
+    .flatMap(({ service, kernel }) => (['steady', 'cache'].includes(service) ? world.hostOf(kernel) : []));
+  const spared = managers.length < 3 ? managers : [];
+  const host =
+    hosts.find((each) => each.leads && !spared.includes(each)) ??
+    dice.pick(hosts.filter((each) => !spared.includes(each)));
+  if (host)
+    await faults['power cut'](
+      world,
+      host,
+      (text) => world.history.note(`${host.name} ${text}`),
+      dice.between(12_000, 20_000),
+    );
+  await comeToRest(world);
+}
+
 /** Gives that many different commands, one after the other. Each has to succeed. */
 async function calm(world: World, user: Commands, count: number): Promise<void> {
   const names = Object.keys(user.all) as Command[];
@@ -167,6 +190,7 @@ async function underFaults(world: World, user: Commands, style: Style): Promise<
     await inject(world, dice.pick(['kill', 'crash loop'] as const) ?? 'kill', undefined, dice.span(500, 8_000));
     await comeToRest(world);
   }
+  if (dice.chance(0.7)) await lonePowerCut(world);
   const commands = someOf(world, user.all);
   // With WireGuard, a node cannot change its address.
   const possible = (names: readonly Fault[]): Fault[] =>

@@ -13,6 +13,9 @@ import type { Verdicts } from './verdicts.ts';
 
 const [{ World }, { play }] = await Promise.all([import('./world.ts'), import('./scenario.ts')]);
 
+if ((await import('node:sqlite')).DatabaseSync.name === 'DatabaseSync')
+  throw new Error('the product would get SQLite without its model: import node:sqlite only after install.ts');
+
 export interface Result {
   readonly failure: { readonly rule: string; readonly text: string } | undefined;
   readonly digest: string;

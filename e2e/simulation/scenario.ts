@@ -48,10 +48,12 @@ async function formSwarm(world: World, user: Commands, plan: Plan): Promise<void
   await sleep(1_000);
   await user.attempt('swarm init', async () => first?.call((node) => node.init(initRequest)));
   for (const [index, host] of others.entries()) await user.join(host, index + 1 < managers ? 'manager' : 'worker');
+  // Only a small subnet has to use its addresses again within a run.
+  const ipam = plan.story === undefined && dice.chance(0.5) ? { configs: [{ subnet: '10.0.1.0/26' }] } : undefined;
   await user.ask('network create net', (control, { sets }) => {
     sets('network net', present);
     control.createNetwork(
-      create(NetworkSpecSchema, { annotations: { name: 'net' }, driverConfig: { name: 'overlay' } }),
+      create(NetworkSpecSchema, { annotations: { name: 'net' }, driverConfig: { name: 'overlay' }, ipam }),
     );
   });
   for (const spec of application(dice.chance(0.5))) await user.createService(spec);

@@ -2,7 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { faults } from './faults.ts';
 import type { Host } from './host.ts';
+import { comeToRest } from './rules/at-rest.ts';
 import type { Plan } from './scenario.ts';
 import { storiesOfRestarts } from './stories-of-restarts.ts';
 import { storiesOfRestores } from './stories-of-restores.ts';
@@ -123,6 +125,34 @@ export const stories: Record<string, Plan> = {
         await world.until(() => !host.manager && 'node4 is no manager', 40_000),
       );
       await sleep(70_000);
+    },
+  },
+
+  // The pause ends just after the grace of the last heartbeats.
+  'only-manager-stands-still': {
+    hosts: 3,
+    managers: 1,
+    async story(world) {
+      await sleep(12_000 - (Date.now() % 5_000));
+      const manager = world.hosts[0] as Host;
+      await faults.pause(world, manager, (text) => world.history.note(`${manager.name} ${text}`), 13_400);
+      await sleep(10_000);
+    },
+  },
+
+  'last-manager-loses-its-power-after-a-change': {
+    hosts: 3,
+    managers: 3,
+    async story(world, user) {
+      const [manager, ...others] = world.hosts as [Host, ...Host[]];
+      for (const host of others) {
+        await user.updateNode('demote', host, { desiredRole: NodeRole.WORKER });
+        await comeToRest(world);
+      }
+      // A manager without others stops its etcd, and has to sync each commit itself again.
+      await sleep(20_000);
+      await user.createConfig();
+      await faults['power cut'](world, manager, (text) => world.history.note(`${manager.name} ${text}`), 1_000);
     },
   },
 

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { errorText, SkeinError } from '../../packages/skein/src/base/index.ts';
+import type { Meta } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import {
   ConfigSpecSchema,
   type NodeSpec,
@@ -142,9 +143,24 @@ export class User {
     const name = `config${this.world.nextNumber()}`;
     return this.ask(`config create ${name}`, (control, { sets }) => {
       before?.();
+      this.#refusesOldVersions(control);
       sets(`config ${name}`, present);
       return control.createConfig(create(ConfigSpecSchema, { annotations: { name }, data: Buffer.from(name) }));
     });
+  }
+
+  /** A user who has read an object before its last change would undo that change. */
+  #refusesOldVersions(control: Control): void {
+    const [node, service] = control.store.view((tx) => [tx.list('node')[0], tx.findByName('service', 'web')] as const);
+    const older = (object: { meta?: Meta | undefined }): bigint => (object.meta?.version?.index ?? 0n) - 1n;
+    try {
+      if (this.world.dice.chance(0.5) && node?.spec) control.updateNode(node.id, older(node), node.spec);
+      else if (service?.spec) control.updateService(service.id, older(service), service.spec, { rollback: 'none' });
+      else return;
+      this.world.judge('changes', 'a manager accepts an update of an old version');
+    } catch (error) {
+      if (!errorText(error).includes('update out of sequence')) throw error;
+    }
   }
 
   /** Like the next two, it does nothing if another command has made it pointless. */

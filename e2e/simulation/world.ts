@@ -16,6 +16,8 @@ import { Dice, Scheduler } from './platform/scheduler.ts';
 import { Changes } from './rules/changes.ts';
 import { type Finding, type RuleName, rules, Verdicts } from './verdicts.ts';
 
+const mostCommits = 1_000;
+
 export interface Rule extends Observer {
   /** Gets the safe commits of each leader. */
   committed?(events: readonly StoreEvent[], leader: Manager): void;
@@ -150,7 +152,12 @@ export class World {
 
   managerStarted(host: Host, manager: Manager): void {
     const { process } = host;
+    let [second, commits] = [0, 0];
     manager.control.store.watch((events) => {
+      const now = Math.floor(this.now / 1_000);
+      [second, commits] = [now, now === second ? commits + 1 : 1];
+      // A loop that never ends would keep the virtual time from passing.
+      if (commits === mostCommits) this.judge('rest', `${host.name} makes ${commits} commits in one second`);
       for (const { table, action, object } of events)
         if (table === 'task' && (action === 'delete' || (object as Task).desiredState > TaskState.RUNNING))
           this.unwanted.add(object.id);

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import promises from 'node:fs/promises';
 import { join } from 'node:path';
-import sqlite from 'node:sqlite';
+import type { DatabaseSyncOptions, StatementSync } from 'node:sqlite';
 import type { Machine } from './machine.ts';
 import { as, type Process, running, systemError } from './process.ts';
 import { replace } from './replace.ts';
@@ -162,11 +162,13 @@ function installFiles(): void {
 }
 
 function installDatabases(): void {
+  // An import would fix the module's exports before the model is there: `syncBuiltinESMExports` leaves this module out.
+  const sqlite = process.getBuiltinModule('node:sqlite');
   class Database extends sqlite.DatabaseSync {
     readonly #path: string;
     #syncs = true;
 
-    constructor(path: string, options: sqlite.DatabaseSyncOptions = {}) {
+    constructor(path: string, options: DatabaseSyncOptions = {}) {
       super(path, options);
       this.#path = path;
       const { process } = running;
@@ -179,7 +181,7 @@ function installDatabases(): void {
       super.exec(sql);
     }
 
-    override prepare(sql: string): sqlite.StatementSync {
+    override prepare(sql: string): StatementSync {
       const statement = super.prepare(sql);
       replace(statement, 'run', ({ real }, ...given: unknown[]) => {
         if (!this.isTransaction) this.#committing();
