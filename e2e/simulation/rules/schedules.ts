@@ -85,7 +85,7 @@ export function repeatedRuns(world: World): Rule {
     },
     // The runs since the backup are forgotten, and their numbers are used again.
     restored() {
-      for (const known of [runs, containers]) known.clear();
+      for (const known of [runs, iterations, containers]) known.clear();
     },
     started(container) {
       if (container.service !== 'job') return;
