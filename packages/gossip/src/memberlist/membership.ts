@@ -263,7 +263,9 @@ export class Membership {
     if (!member || this.#isOld(member, suspect) || this.#isForged(member, suspect)) return;
     const running = this.#suspicions.get(member.name);
     if (running) {
-      if (running.confirm(suspect.from)) this.#pass('suspect', suspect, part);
+      // Another accusation may have replaced this node's own in the queue, before anybody has heard it.
+      const isRepeated = suspect.from === this.self.name && running.lacksConfirmations;
+      if (running.confirm(suspect.from) || isRepeated) this.#pass('suspect', suspect, part);
       return;
     }
     if (member.state !== 'alive') return;
@@ -298,8 +300,9 @@ export class Membership {
 
   #startSuspicion(member: MutableMember, from: string): Suspicion {
     const { config, clock } = this.#options;
-    // This node and the suspect cannot confirm.
-    const expected = this.list.length - 2 < config.confirmations ? 0 : config.confirmations;
+    // This node and the suspect cannot confirm, nor can the dead, such as the former names of daemons.
+    const living = this.list.filter(({ state }) => state === 'alive' || state === 'suspect').length;
+    const expected = living - 2 < config.confirmations ? 0 : config.confirmations;
     const start = clock.now();
     let wasProlonged = false;
     const suspicion = new Suspicion(clock, from, expected, this.#times(config.silentSuspicion), () => {

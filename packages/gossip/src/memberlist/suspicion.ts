@@ -66,9 +66,13 @@ export class Suspicion {
     );
   }
 
+  get lacksConfirmations(): boolean {
+    return this.#accusers.size <= this.#expected;
+  }
+
   /** Counts a confirmation. Returns whether it is news to pass on. */
   confirm(accuser: string): boolean {
-    if (this.#accusers.size > this.#expected || this.#accusers.has(accuser)) return false;
+    if (!this.lacksConfirmations || this.#accusers.has(accuser)) return false;
     this.#accusers.add(accuser);
     if (this.#timer) this.prolong(this.#times);
     return true;

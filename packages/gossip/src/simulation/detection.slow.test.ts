@@ -66,6 +66,21 @@ test('half of 20 nodes detect a dead host within 2.5 s, and 99 % within 5 s', as
   );
 });
 
+// In so small a cluster, each confirmation is needed.
+for (const hasLeft of [false, true])
+  test(`${hasLeft ? 'after one has left, the others of' : 'all of'} four nodes detect a dead host within 5 s`, async () => {
+    for (let seed = 1; seed <= 100; seed++) {
+      await using cluster = await stableCluster(seed, 4);
+      Object.assign(cluster.network.conditions, { loss: 0, maxDelay: 2 });
+      const [victim, ...others] = cluster.nodes;
+      assert.ok(victim);
+      if (hasLeft) await Promise.all([others.pop()?.db.leave(), cluster.clock.advance(3 * SECOND)]);
+      await cluster.crash(victim);
+      const slowest = Math.max(...(await detectionTimes(cluster, others)));
+      assert.ok(slowest <= 5 * SECOND, `seed ${seed}: ${slowest} ms`);
+    }
+  });
+
 test('a node answers pings across a round trip of 600 ms, and an unreachable one does not', async () => {
   await using cluster = await stableCluster(1, 2);
   const [asker, other] = cluster.nodes;
