@@ -118,6 +118,21 @@ for (const fails of [false, true])
     assert.deepEqual(images(cluster, id), { two: fails ? 3 : 4 });
   });
 
+test('a rollback begins with the slot whose new task was rejected before its turn', async () => {
+  await using cluster = new TestCluster();
+  const id = deploy(cluster, { action: FailureAction.ROLLBACK });
+  cluster.update(id, (spec) => Object.assign(spec, { rollback: config({}) }));
+  cluster.stops = (task) => task.slot !== 2n;
+  cluster.update(id, (spec) => setImage(spec, 'two'));
+  cluster.run(2000);
+  const held = cluster.tasks(id).find((task) => task.slot === 2n && isWanted(task)) as Task;
+  cluster.report(held.id, TaskState.REJECTED);
+  cluster.run(1000);
+  assert.equal(status(cluster, id)?.state, State.ROLLBACK_STARTED);
+  const wanted = cluster.tasks(id).filter(isWanted);
+  assert.deepEqual(wanted.map((task) => `${task.slot} ${image(task)}`).sort(), ['1 two', '2 one', '3 one', '4 one']);
+});
+
 test('a replacement is held back until the old task has stopped, for a minute at most', async () => {
   for (const stopsAfterMs of [3000, Number.POSITIVE_INFINITY]) {
     await using cluster = new TestCluster();

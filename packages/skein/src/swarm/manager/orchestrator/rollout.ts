@@ -76,7 +76,7 @@ export class Rollouts {
     );
     const outdated = slots
       .filter((slot) => needsWork(tx, service, slot))
-      .sort((a, b) => Number(arrivingIn(b) !== undefined) - Number(arrivingIn(a) !== undefined));
+      .sort((a, b) => Number(hasGap(b)) - Number(hasGap(a)));
     const inProgress = state === State.UPDATING || state === State.ROLLBACK_STARTED;
     let progress = this.#progress.get(service.id);
     if (progress && progress.specVersion !== versionOf(service)) progress = undefined;
@@ -198,6 +198,10 @@ function arrivingIn(slot: Slot): Task | undefined {
   const isOnItsWay = stateOf(task) >= TaskState.ASSIGNED || task.desiredState === TaskState.READY;
   return isOnItsWay && stateOf(task) < TaskState.RUNNING ? task : undefined;
 }
+
+/** Such a slot is updated first. Otherwise a rollback would stop a task that works, while the failed one is still missing. */
+const hasGap = (slot: Slot): boolean =>
+  arrivingIn(slot) !== undefined || wantedTasks(slot).some((task) => stateOf(task) >= TaskState.FAILED);
 
 /**
  * A restart can update a slot before its turn. The slot counts against the parallelism until that task runs. Later restarts
