@@ -74,6 +74,8 @@ export class World {
   /** When the present leader made its first commit. */
   leaderSince = 0;
   longestRestMs = 0;
+  /** The host with the last safe commit. It still commits while its daemon stops. */
+  committer: Host | undefined;
   #lastLeader: object | undefined;
   #number = 0;
   /** Each unlock key that a user has read → the nodes that have been workers ever since. */
@@ -166,6 +168,7 @@ export class World {
     manager.control.store.watchSettled((events) => {
       if (process?.isDead || !manager.members.some(({ nodeId, leader }) => leader && nodeId === host.nodeId)) return;
       if (manager.control !== this.#lastLeader) [this.#lastLeader, this.leaderSince] = [manager.control, this.now];
+      this.committer = host;
       for (const rule of this.observers) rule.committed?.(events, manager);
     });
   }

@@ -83,7 +83,7 @@ const volumes = partOf<Volumes>({
   async identify(name, decide) {
     const { volumes: node } = ownKernel();
     const copy = node.volumes.get(name);
-    const change = await decide(copy && partOf<Volume>({ Name: name }), copy?.identity);
+    const change = await decide(copy && partOf<Volume>({ Name: name, Driver: 'local' }), copy?.identity);
     ownKernel();
     if (change === 'set aside') node.setAside(name);
     else if (copy && change) copy.identity = change;

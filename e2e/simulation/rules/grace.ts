@@ -26,7 +26,7 @@ export function givenUpBy({ table, object, previous }: StoreEvent): Task | undef
 }
 
 /** @returns why the leader may get no answer from a host. */
-function whyUnreachable({ leader }: World, host: Host): Finding {
+function whyUnreachable({ committer: leader }: World, host: Host): Finding {
   if (host.troubledMs(windowMs, 'host') > 0) return 'its host is off, or has a new address';
   if (host.troubledMs(windowMs, 'left') > 0) return 'it leaves';
   if (host.troubledMs(windowMs, 'network', 'wire') > 1_500) return 'its wires are damaged for over 1.5 s';
@@ -45,7 +45,7 @@ function whySilent(world: World, host: Host, node: Node | undefined): Finding {
   const isAnnounced = hadSession || node?.status?.message === 'daemon is restarting';
   const awayMs = host.troubledMs(windowMs, 'away') + restartMs;
   if (awayMs > (isAnnounced && restartMs > 0 ? 110_000 : 8_000)) return 'its daemon is away beyond its grace';
-  const isSlow = [host, world.leader].some((each) => each && each.troubledMs(windowMs, 'slow', 'disk') > 0);
+  const isSlow = [host, world.committer].some((each) => each && each.troubledMs(windowMs, 'slow', 'disk') > 0);
   return whyUnreachable(world, host) || (isSlow && 'it or the leader is overloaded, or has a full disk');
 }
 
