@@ -69,6 +69,8 @@ export class World {
   readonly unwanted = new Set<string>();
   /** The tasks whose node has been down, drained or removed, so that the leader may give them up. */
   readonly released = new Set<string>();
+  /** Whether the leader has dropped a failover of `cache`, which may have written to a second copy by then. */
+  hasDroppedFailover = false;
   /** While this is set, faults are short and come one at a time. Then nothing excuses a command. */
   isGentle = false;
   /** When the present leader made its first commit. */

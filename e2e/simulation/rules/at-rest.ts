@@ -12,6 +12,7 @@ import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/v
 import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
 import type { Host } from '../host.ts';
 import { type Container, kernelAt } from '../kernel/kernel.ts';
+import type { Finding } from '../verdicts.ts';
 import type { World } from '../world.ts';
 import { wrongPeers } from './peers.ts';
 import { reached } from './reach.ts';
@@ -38,16 +39,21 @@ const isPausedAt = ({ updateStatus }: Service): boolean => [PAUSED, ROLLBACK_PAU
 const wantedTasks = (tx: ReadTransaction, { id }: Service): Task[] =>
   tx.tasksByService(id).filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
 
-function isBroken(tx: ReadTransaction, service: Service): boolean {
-  const specs = [service.spec?.task, ...(isPausedAt(service) ? wantedTasks(tx, service) : []).map(({ spec }) => spec)];
-  return specs.some((spec) => containerOf(spec).image.startsWith('broken'));
+/** @returns why a service cannot run until a user acts. */
+function whyStuck(world: World, tx: ReadTransaction, service: Service): Finding {
+  const tasks = wantedTasks(tx, service);
+  const specs = [service.spec?.task, ...(isPausedAt(service) ? tasks : []).map(({ spec }) => spec)];
+  if (specs.some((spec) => containerOf(spec).image.startsWith('broken')))
+    return 'only for `web`: a rollback has led to an image that never runs';
+  const asksUser = tasks.some(({ status }) => /^volume scratch .* has a newer one/.test(status?.err ?? ''));
+  return asksUser && world.hasDroppedFailover && 'only for `cache`: two copies were written, and a user has to choose';
 }
 
 function* ofService(world: World, tx: ReadTransaction, service: Service): Generator<string> {
   const { spec, updateStatus, endpoint } = service;
   const [name, mode] = [spec?.annotations?.name ?? '', spec?.mode];
   // The job has its own rules.
-  if (mode?.case === 'replicatedJob' || isBroken(tx, service)) return;
+  if (mode?.case === 'replicatedJob' || whyStuck(world, tx, service)) return;
   const state = updateStatus?.state;
   if (state === UPDATING || state === ROLLBACK_STARTED) yield 'is still being updated';
   const [isPaused, containers, tasks] = [isPausedAt(service), world.running(name), wantedTasks(tx, service)];
@@ -135,8 +141,8 @@ export async function comeToRest(world: World, commands: readonly Promise<unknow
   const begunAt = world.now;
   world.judge('rest', waits ?? (await world.until(() => firstDifference(world), restMs)));
   world.longestRestMs = Math.max(world.longestRestMs, world.now - begunAt);
-  if (world.read((tx) => tx.list('service').some((service) => isBroken(tx, service))))
-    world.judge('rest', false, 'only for `web`: a rollback has led to an image that never runs');
+  for (const excuse of world.read((tx) => tx.list('service').map((each) => whyStuck(world, tx, each))) ?? [])
+    if (excuse) world.judge('rest', false, excuse);
 }
 
 /** The forwarding rows of a former daemon's tasks stay for a minute. Waiting for that after each fault would leave little time for faults. */

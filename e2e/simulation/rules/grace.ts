@@ -82,6 +82,8 @@ export function releasedTasks(world: World): Rule {
           const states = [tx.get('node', nodeId), ...nodes.filter((node) => node.id === nodeId)];
           if (states.some((node) => releases(node as Node, serviceAnnotations?.name ?? ''))) world.released.add(id);
         }
+        for (const task of events.flatMap((event) => givenUpBy(event) ?? []))
+          if (task.serviceAnnotations?.name === 'cache' && isSpare(world, tx, task)) world.hasDroppedFailover = true;
       });
     },
   };
