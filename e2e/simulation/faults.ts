@@ -201,7 +201,11 @@ export async function inject(
     (world.dice.chance(victim ? 0.15 : 0.25) && world.hosts.find(({ leads }) => leads)) ||
     victim ||
     world.dice.pick(world.hosts);
-  if (host === undefined) return;
+  if (host) await hit(world, name, host, ms);
+}
+
+/** Unlike `inject`, it never chooses another host. */
+export async function hit(world: World, name: keyof typeof faults, host: Host, ms: number): Promise<void> {
   world.count(`fault: ${name}`);
   await (faults[name] as Fault)(world, host, (text) => world.history.note(`${host.name} ${text}`), ms);
 }

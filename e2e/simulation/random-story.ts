@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Commands } from './commands.ts';
-import { faults, inject } from './faults.ts';
+import { faults, hit, inject } from './faults.ts';
 import type { Host } from './host.ts';
 import { awaitRows, comeToRest } from './rules/at-rest.ts';
 import { needs } from './user.ts';
@@ -137,13 +137,7 @@ async function lonePowerCut(world: World): Promise<void> {
   const host =
     hosts.find((each) => each.leads && !spared.includes(each)) ??
     dice.pick(hosts.filter((each) => !spared.includes(each)));
-  if (host)
-    await faults['power cut'](
-      world,
-      host,
-      (text) => world.history.note(`${host.name} ${text}`),
-      dice.between(12_000, 20_000),
-    );
+  if (host) await hit(world, 'power cut', host, dice.between(12_000, 20_000));
   await comeToRest(world);
 }
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { faults } from './faults.ts';
+import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
 import type { Plan } from './scenario.ts';
@@ -135,7 +135,7 @@ export const stories: Record<string, Plan> = {
     async story(world) {
       await sleep(12_000 - (Date.now() % 5_000));
       const manager = world.hosts[0] as Host;
-      await faults.pause(world, manager, (text) => world.history.note(`${manager.name} ${text}`), 13_400);
+      await hit(world, 'pause', manager, 13_400);
       await sleep(10_000);
     },
   },
@@ -152,7 +152,7 @@ export const stories: Record<string, Plan> = {
       // A manager without others stops its etcd, and has to sync each commit itself again.
       await sleep(20_000);
       await user.createConfig();
-      await faults['power cut'](world, manager, (text) => world.history.note(`${manager.name} ${text}`), 1_000);
+      await hit(world, 'power cut', manager, 1_000);
     },
   },
 

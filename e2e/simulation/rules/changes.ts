@@ -2,12 +2,11 @@
  * Follows what users have set, such as a service's spec or a node's role. A manager has to show the last acknowledged value of
  * each setting, or one that a user has asked for since: a command without an answer may still have had its effect.
  */
-import type { ServiceSpec } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { NodeSpec_Availability } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { NodeSpec_Availability, type ServiceSpec } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
 import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
-import type { World } from '../world.ts';
+import type { Finding } from '../verdicts.ts';
 
 export const [present, absent] = ['present', 'absent'];
 
@@ -44,6 +43,11 @@ export interface Change {
   readonly askedAt: number;
   acknowledgedAt: number;
   isJudged: boolean;
+}
+
+interface World {
+  readonly now: number;
+  judge(rule: 'changes', violation: Finding, excuse?: Finding): void;
 }
 
 export class Changes {
