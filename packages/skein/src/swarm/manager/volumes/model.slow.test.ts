@@ -42,26 +42,27 @@ test('a rule is too weak if it judges nothing, or less than half of its cases', 
   assert.ok(tally.weakRules().includes(rules.ownData));
 });
 
-const examples: Record<KnownFault, { seed: number; script?: Step[] }> = {
-  unknownCopy: { seed: 700_296 },
-  sharedCopy: { seed: 702_549 },
-  renewedCopy: { seed: 1_000_641 },
-  mistakenOwner: { seed: 1_009_744 },
-  repeatedMove: { seed: 1_001_641 },
-  leavesNode: { seed: 706_385 },
-  firstTask: {
-    seed: 8,
-    script: [
+/** Unlike the search above, these have to keep their seeds. */
+const examples: Record<KnownFault, [seed: number, script?: Step[]]> = {
+  unknownCopy: [700_296],
+  sharedCopy: [702_549],
+  renewedCopy: [1_000_641],
+  mistakenOwner: [1_009_744],
+  repeatedMove: [1_001_641],
+  leavesNode: [706_385],
+  firstTask: [
+    8,
+    [
       ['scale', 'n1', 1],
       ['back up', 'n1', 6],
       ['swap the disk', 'n2', 0],
       ['swap the disk', 'n3', 0],
       ['restore', 'n1', 6],
     ],
-  },
-  startingTask: {
-    seed: 3,
-    script: [
+  ],
+  startingTask: [
+    3,
+    [
       ['update', 'n1', 1],
       ['back up', 'n1', 0],
       ['power off', 'n1', 18],
@@ -69,23 +70,25 @@ const examples: Record<KnownFault, { seed: number; script?: Step[] }> = {
       ['power off', 'n2', 0],
       ['restore', 'n1', 6],
     ],
-  },
-  twoCopies: {
-    seed: 1,
-    script: [
+  ],
+  twoCopies: [
+    1,
+    [
       ['update', 'n1', 0],
       ['swap the disk', 'n1', 1],
       ['update', 'n1', 18],
     ],
-  },
+  ],
 };
 
 // A todo test may fail for any reason. So the test around it checks the reason.
-for (const fault of Object.keys(examples) as KnownFault[])
-  test(`seed ${examples[fault].seed} shows the known fault ${fault}`, async (t) => {
+for (const fault of Object.keys(examples) as KnownFault[]) {
+  const [seed, script] = examples[fault];
+  test(`seed ${seed} shows the known fault ${fault}`, async (t) => {
     const tally = new Tally();
-    await play(examples[fault].seed, tally, examples[fault].script);
+    await play(seed, tally, script);
     const found = [...tally.faults.keys()];
     await t.test('each task finds its last write', { todo: knownFaults[fault] }, () => assert.deepEqual(found, []));
     assert.deepEqual(found, [fault], 'if the fault is fixed, remove it from the known ones; if not, find another seed');
   });
+}
