@@ -78,7 +78,7 @@ async function changeServices({ dice }: World, { all }: Commands): Promise<void>
 function noteCommit({ history }: World, events: readonly StoreEvent[]): void {
   for (const { table, action, object } of events) {
     const { serviceAnnotations, slot, status, desiredState, spec } = object as Task;
-    const states = `${TaskState[status?.state ?? 0]}, wanted ${TaskState[desiredState]}`;
+    const states = `${TaskState[status?.state ?? 0]}, wanted ${TaskState[desiredState]} ${status?.err}`;
     if (table === 'task')
       history.debug(
         `commit: ${action} ${serviceAnnotations?.name}.${slot}.${object.id} of ${containerOf(spec).image}: ${states}`,

@@ -29,8 +29,9 @@ export function dueRuns(world: World): Rule {
     return world.read((tx) => {
       if (tx.list('node').every(({ spec }) => spec?.availability !== NodeSpec_Availability.ACTIVE))
         return 'all nodes are drained';
-      const isOpen = ({ serviceAnnotations, status }: Task): boolean =>
-        serviceAnnotations?.name === 'job' && (status?.state ?? 0) <= TaskState.RUNNING;
+      const isOpen = ({ serviceAnnotations, status, desiredState }: Task): boolean =>
+        serviceAnnotations?.name === 'job' &&
+        ((status?.state ?? 0) <= TaskState.RUNNING || desiredState === TaskState.READY);
       const isStuck = world.hosts.some((host) => host.hasFault(5_000) && tx.tasksByNode(host.nodeId).some(isOpen));
       return isStuck && 'the host of this run or the former has a fault';
     });
