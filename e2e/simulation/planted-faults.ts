@@ -20,11 +20,7 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   errors: [`${manager}/dispatcher/host-watch.ts`, 'news.signal])).catch(() => {});', 'news.signal]));'],
   grace: [`${manager}/dispatcher/constants.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
   failover: [`${manager}/failover.ts`, "? 'patient' : 'fast';", "? 'patient' : 'patient';"],
-  updates: [
-    `${manager}/orchestrator/rollout.ts`,
-    'progress.busy.size >= parallelism',
-    'progress.busy.size > parallelism',
-  ],
+  updates: [`${manager}/orchestrator/rollout.ts`, 'restarting >= parallelism', 'restarting > parallelism'],
   // Names and addresses do not outlast their daemon.
   reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
   names: ['gossip/src/networkdb/newcomers.ts', 'if (each !== newest) this.#end(each);', 'if (false) this.#end(each);'],
