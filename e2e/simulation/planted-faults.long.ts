@@ -9,8 +9,6 @@ import { type RuleName, rules } from './verdicts.ts';
 
 /** That many runs take about five minutes. A limit in minutes would depend on the machine's speed. */
 const runs = 32;
-/** This run shows a fault of the product first. The planted one only changes its timing. */
-const [knownPlant, knownSeed] = ['grace', 4];
 
 async function simulate(...words: string[]): Promise<string> {
   const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), ...words];
@@ -21,10 +19,7 @@ async function simulate(...words: string[]): Promise<string> {
 describe(`within ${runs} runs, the search finds a fault that breaks the rule`, { concurrency: 2 }, () => {
   for (const name of Object.keys(faultsOfRules) as RuleName[])
     test(rules[name], async (t) => {
-      const seeds = Array.from({ length: runs }, (_, run) => run + 1).filter(
-        (each) => name !== knownPlant || each !== knownSeed,
-      );
-      const printed = await simulate('--plant', name, ...seeds.map((each) => `--seed=${each}`));
+      const printed = await simulate('--plant', name, ...Array.from({ length: runs }, (_, run) => `--seed=${run + 1}`));
       const [line = 'no rule has broken', seed = '', rule] =
         /^seed (\d+) breaks the rule "(.*?)": .*/m.exec(printed) ?? [];
       t.diagnostic(line);
@@ -32,10 +27,4 @@ describe(`within ${runs} runs, the search finds a fault that breaks the rule`, {
       // Otherwise it is a fault of the product.
       assert.match(await simulate('--seed', seed), /keeps all rules/);
     });
-});
-
-test('a manager that works is listed as reachable', {
-  todo: 'it can stay unreachable after its leader has rebooted',
-}, async () => {
-  assert.doesNotMatch(await simulate('--plant', knownPlant, '--seed', String(knownSeed)), /is not a reachable manager/);
 });

@@ -235,8 +235,8 @@ export class Peers implements Disposable {
 
   /** Passes everything on in both directions, until one side ends. */
   #join(nodeId: string, local: Duplex, remote: Duplex): Activity {
-    const streams = this.#peers.get(nodeId)?.streams;
     const activity: Activity = { since: performance.now(), delivered: undefined };
+    let streams = this.#peers.get(nodeId)?.streams;
     streams?.set(remote, activity);
     remote.once('close', () => {
       streams?.delete(remote);
@@ -245,6 +245,8 @@ export class Peers implements Disposable {
     remote.on('data', (data: Buffer) => {
       const peer = this.#peers.get(nodeId);
       if (peer === undefined) return;
+      // A connection outlasts a moment in which its manager is not listed.
+      if (streams !== peer.streams && !remote.destroyed) streams = peer.streams.set(remote, activity);
       const now = performance.now();
       if (!isRoutine(data)) peer.heard = now;
       if (activity.delivered !== undefined) activity.delivered = now;
