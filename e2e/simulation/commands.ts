@@ -210,7 +210,7 @@ export class Commands extends User {
   async #changeRole(host: Host): Promise<void> {
     const { world } = this;
     const { dice } = world;
-    // A demotion must leave a quorum, and a manager on its way in is no part of one yet.
+    // A demotion must leave a quorum, and a manager that is joining does not vote yet.
     const excuse: Excuse = (withinMs) =>
       needs(host, ...world.managers())(withinMs) || (this.#busy.size > 1 && conflict);
     let isPromotion = world.read((tx) => tx.get('node', host.nodeId)?.spec?.desiredRole) !== NodeRole.MANAGER;

@@ -33,7 +33,7 @@ export class History {
     this.#add(text, '', false);
   }
 
-  /** It is no part of the digest. */
+  /** The digest leaves these lines out. */
   debug(text: string): void {
     this.lines.push({ ms: this.#scheduler.now, text: `    ${text}`, isOfDaemon: true });
   }

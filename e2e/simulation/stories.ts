@@ -122,7 +122,7 @@ export const stories: Record<string, Plan> = {
       off.cutPower(70_000);
       world.check(
         'a promotion needs only a quorum',
-        await world.until(() => !host.manager && 'node4 is no manager', 40_000),
+        await world.until(() => !host.manager && 'node4 is not a manager', 40_000),
       );
       await sleep(70_000);
     },

@@ -129,7 +129,7 @@ async function changeAtRandom(cluster: Cluster): Promise<void> {
 }
 
 test(`${minutes} minutes of changes without a false alarm`, { timeout: (minutes + 10) * 60_000 }, async (t) => {
-  assert.ok(minutes > 0, `SKEIN_MINUTES=${process.env.SKEIN_MINUTES} is no number of minutes`);
+  assert.ok(minutes > 0, `SKEIN_MINUTES=${process.env.SKEIN_MINUTES}: use a number above 0`);
   await using cluster = await Cluster.start('healthy', 4, { managers: 3 });
   await t.test('no request fails during updates, with three managers', (step) => updateInOrder(step, cluster));
 

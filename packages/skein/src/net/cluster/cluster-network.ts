@@ -180,7 +180,7 @@ export class ClusterNetwork implements AsyncDisposable {
     await this.#useKeys(keys);
     // The stored keys may have been too old for the others.
     if (wasResumed) void this.#bootstrap();
-    // What the earlier daemon knew begins to expire.
+    // The earlier daemon's records begin to expire.
     if (this.#gossips.current) await this.#join(this.#plan, this.#gossips.current);
     this.#gotKeys.resolve();
   }

@@ -45,7 +45,7 @@ export interface GossipPlace {
   readonly resumption?: Resumption | undefined;
 }
 
-/** What a restarted daemon needs beside the keys to resume the gossip, which means to join it without a leader. */
+/** With these settings and the keys, a restarted daemon resumes the gossip: it joins without a leader. */
 export interface Resumption {
   /** The node, the managers and the data path, as the leader sent them last. */
   readonly message: SessionMessage;
