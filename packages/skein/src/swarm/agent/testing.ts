@@ -76,6 +76,8 @@ export class FakeController implements TaskController {
 
 export class FakeExecutor implements Executor {
   readonly controllers = new Map<string, FakeController>();
+  /** The tasks whose containers an earlier daemon has started. */
+  readonly startedBefore = new Set<string>();
   /** The calls for session settings, in order. */
   readonly told: string[] = [];
   description: NodeDescription = create(NodeDescriptionSchema, {
@@ -105,6 +107,10 @@ export class FakeExecutor implements Executor {
 
   async setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void> {
     this.told.push(`keys ${keys.length}`);
+  }
+
+  hasStarted({ id }: Task): boolean {
+    return this.startedBefore.has(id);
   }
 
   controller(task: Task, dependencies: Dependencies): TaskController {

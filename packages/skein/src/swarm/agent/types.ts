@@ -126,5 +126,7 @@ export interface Executor {
   setPolicy?(rules: PolicyRules | undefined): Promise<void>;
   /** @returns whether the daemon is stopping in order to restart. The agent then tells the manager when it closes. */
   isRestarting?(): boolean;
+  /** @returns whether the task's container runs, or has run. */
+  hasStarted(task: Task): boolean;
   controller(task: Task, dependencies: Dependencies): TaskController;
 }

@@ -176,6 +176,29 @@ test('after a restart, a task that was being prepared waits for its config, or i
   );
 });
 
+test('after a restart, a container starts only if the manager still wants it, and a started one is adopted at once', async (t) => {
+  const { worker, executor, database } = setUp(t);
+  const spec = create(TaskSpecSchema, { runtime: { case: 'container', value: {} } });
+  const task = (id: string, state: TaskState) => ({
+    ...assigned(id),
+    spec,
+    status: create(TaskStatusSchema, { state }),
+  });
+  for (const id of ['wanted', 'replaced', 'ended', 'started']) {
+    const stored = task(id, TaskState.STARTING);
+    database.putTask(stored, stored.status);
+  }
+  executor.startedBefore.add('started');
+  worker.start();
+  await settle();
+  assert.deepEqual([...executor.controllers.keys()], ['started']);
+  worker.assign([change(task('wanted', TaskState.STARTING)), change(task('ended', TaskState.FAILED))]);
+  await settle();
+  assert.deepEqual(executor.controllers.get('wanted')?.calls, ['start', 'wait']);
+  assert.deepEqual(executor.controllers.get('ended')?.calls, ['shutdown']);
+  assert.deepEqual(executor.controllers.get('replaced')?.calls, ['update', 'shutdown', 'remove']);
+});
+
 test('shutdown interrupts a long preparation, and a lower desired state is ignored afterwards', async (t) => {
   const { worker, executor, reported } = setUp(t);
   executor.made = (controller) => {

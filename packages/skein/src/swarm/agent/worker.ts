@@ -36,8 +36,8 @@ export class Worker implements Dependencies {
   /** Tasks for which the executor could not create a controller. They have a final status. */
   readonly #rejected = new Map<string, Task>();
   /**
-   * Stored tasks that were not prepared before the restart. They wait until the manager sends their secrets and configs
-   * again.
+   * Stored tasks whose containers had not started before the restart. They wait until the manager assigns them again. It
+   * may have replaced them meanwhile, and it has their secrets and configs.
    */
   readonly #waiting = new Map<string, Task>();
   /** The last version of each assigned task that this process could store. */
@@ -73,7 +73,7 @@ export class Worker implements Dependencies {
   /** Continues with the stored tasks: adopts running ones and removes those that are no longer assigned. */
   start(): void {
     for (const { task, assigned } of this.#options.database.tasks()) {
-      if (assigned && needsDependencies(task)) this.#waiting.set(task.id, task);
+      if (assigned && this.#isAboutToStart(task)) this.#waiting.set(task.id, task);
       else if (assigned) this.#manage(task);
       else this.#remove(task, this.#makeController(task));
     }
@@ -140,6 +140,11 @@ export class Worker implements Dependencies {
     if (!isStored) this.#options.report(id, own);
   }
 
+  #isAboutToStart(task: Task): boolean {
+    const isWanted = task.desiredState < TaskState.SHUTDOWN && (task.status?.state ?? 0) < TaskState.RUNNING;
+    return isWanted && task.spec?.runtime.case === 'container' && !this.#options.executor.hasStarted(task);
+  }
+
   #taskIds(): string[] {
     return [...this.#managers.keys(), ...this.#rejected.keys(), ...this.#waiting.keys()];
   }
@@ -187,7 +192,7 @@ export class Worker implements Dependencies {
       return;
     }
     this.#waiting.delete(task.id);
-    if (waiting?.status) this.#manage(Object.assign(clone(TaskSchema, task), { status: waiting.status }));
+    if (waiting?.status) this.#manage(resumed(task, waiting.status));
     else if (manager === undefined) this.#manage(task);
     else manager.update(task);
   }
@@ -310,8 +315,9 @@ export class Worker implements Dependencies {
   }
 }
 
-/** @returns whether the task's container must still be created, with secrets or configs that are not stored. */
-function needsDependencies({ spec, status }: Task): boolean {
-  if (spec?.runtime.case !== 'container' || (status?.state ?? TaskState.NEW) >= TaskState.READY) return false;
-  return spec.runtime.value.secrets.length + spec.runtime.value.configs.length > 0;
+/** On a full disk, an earlier daemon may have reported the task's end without storing it. Such a task only cleans up. */
+function resumed(task: Task, stored: TaskStatus): Task {
+  const hasEnded = (task.status?.state ?? TaskState.NEW) > TaskState.RUNNING;
+  const desiredState = hasEnded ? Math.max(task.desiredState, TaskState.SHUTDOWN) : task.desiredState;
+  return Object.assign(clone(TaskSchema, task), { status: stored, desiredState });
 }

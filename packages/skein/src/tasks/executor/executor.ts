@@ -2,6 +2,7 @@ import { arch, cpus, totalmem } from 'node:os';
 import { create } from '@bufbuild/protobuf';
 import {
   builtInFeaturePlugins,
+  hasCode,
   hostAccessOf,
   type Logger,
   RepeatedMessages,
@@ -28,6 +29,7 @@ import { AttachmentController, type Attachments } from './attachments.ts';
 import { containerSpecOf } from './container-spec.ts';
 import { ContainerController, type ControllerContext } from './controller.ts';
 import { ExclusiveSlots } from './exclusive-slots.ts';
+import { containerIdOf } from './names.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
@@ -188,6 +190,15 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.isRestarting()) await this.#options.cluster.announceRestart();
     await this.#options.cluster[Symbol.asyncDispose]();
+  }
+
+  hasStarted(task: Task): boolean {
+    try {
+      return this.#options.runtime.state(containerIdOf(task.id)).Status !== 'created';
+    } catch (error) {
+      if (hasCode(error, 'NotFound')) return false;
+      throw error;
+    }
   }
 
   controller(task: Task, dependencies: Dependencies): TaskController {
