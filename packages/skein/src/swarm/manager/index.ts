@@ -8,6 +8,7 @@ export { NotLeader } from '../store/index.ts';
 export { defaultAddressPools } from './allocator/index.ts';
 export { checkedAuthority } from './ca/index.ts';
 export { healthDurations, isNoOptions } from './comparable-spec.ts';
+export { hasDefault } from './defaults.ts';
 export { isNotPromoted, joinMetadata, managerPlugins, notPromoted } from './group/index.ts';
 export type { LocalRoute } from './loops.ts';
 export { Manager, type NewClusterOptions } from './manager.ts';

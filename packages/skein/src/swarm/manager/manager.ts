@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { clone } from '@bufbuild/protobuf';
+import { newestDefaults } from '../../base/defaults.ts';
 import { type Logger, systemClock } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ClusterSpec, NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
@@ -351,8 +352,7 @@ function createCluster(store: Store, { identity, localRoutes }: ManagerOptions, 
   createClusterObjects(store, {
     ...cluster,
     rootCa: clusterRootCa(cluster.authority),
-    waitsForVolumes: true,
-    answersForTasks: true,
+    defaultsRelease: newestDefaults,
     node: {
       id: identity.nodeId,
       availability: cluster.availability,

@@ -29,6 +29,7 @@ import {
   predefinedLabel,
 } from './allocator/index.ts';
 import { withoutAuthority } from './ca/index.ts';
+import { clusterDefaults } from './defaults.ts';
 import { createBootstrapKeys } from './keymanager.ts';
 import { updateUnlockKey } from './unlock-key.ts';
 import type { WireguardOffer } from './wireguard.ts';
@@ -69,9 +70,8 @@ export interface NewCluster {
     /** Its certificate in PEM, with the intermediates. */
     readonly certificate: Uint8Array;
   };
-  /** The default of the label skein.volumes is `wait`. */
-  readonly waitsForVolumes?: boolean;
-  readonly answersForTasks?: boolean;
+  /** Without it, the swarm is like one that began before 0.4.0. */
+  readonly defaultsRelease?: string;
   readonly allocation?: NetworkAllocationOptions;
 }
 
@@ -92,8 +92,7 @@ export function createClusterObjects(store: Store, options: NewCluster): Cluster
       subnetSize: options.subnetSize,
       vxlanUdpPort: options.dataPathPort,
       wireguard: options.tunnel !== undefined,
-      waitsForVolumes: options.waitsForVolumes ?? false,
-      answersForTasks: options.answersForTasks ?? false,
+      ...clusterDefaults(options.defaultsRelease ?? ''),
     });
     // The root is new, so there is nothing to rotate.
     if (cluster.rootCa) cluster.rootCa.lastForcedRotation = cluster.spec?.caConfig?.forceRotate ?? 0n;

@@ -854,6 +854,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   awaitedNode: string;
 
   /**
+   * Skein's own: the release whose defaults the swarm has. Empty if it began before 0.5.0, and has adopted none.
+   *
+   * @generated from field: string defaults_release = 1011;
+   */
+  defaultsRelease: string;
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;

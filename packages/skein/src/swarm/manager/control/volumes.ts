@@ -10,6 +10,7 @@ import {
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
+import { hasDefault } from '../defaults.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
 import { assignCopy } from '../volumes/assignment.ts';
@@ -72,7 +73,7 @@ export class VolumeControl implements VolumeRequests {
     return this.#store.view((tx) => ({
       Volumes: listCopies(tx, inventories),
       Warnings: [...silent].map(([nodeId, why]) => `cannot list the volumes of ${nodeName(tx, nodeId)}: ${why}`),
-      Default: tx.list('cluster')[0]?.waitsForVolumes ? 'wait' : 'follow',
+      Default: hasDefault(tx, 'volumes') ? 'wait' : 'follow',
     }));
   }
 

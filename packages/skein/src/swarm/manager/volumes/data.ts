@@ -10,6 +10,7 @@ import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import { type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { expandTemplate } from '../../template/index.ts';
+import { hasDefault } from '../defaults.ts';
 import { claimsIn, isCurrent, Kind, kinds, Role } from './claims.ts';
 
 /** A slot of a service, with the spec that counts: a task's may be older than the service's. */
@@ -29,7 +30,7 @@ export interface Datum {
 export const serviceName = ({ spec }: Service): string => spec?.annotations?.name ?? '';
 export const shares = ({ spec }: Service): boolean => volumePolicyOf(spec?.annotations?.labels) === 'share';
 export const policyOf = (tx: ReadTransaction, { spec }: Service): VolumePolicy =>
-  volumePolicyOf(spec?.annotations?.labels, tx.list('cluster')[0]?.waitsForVolumes);
+  volumePolicyOf(spec?.annotations?.labels, hasDefault(tx, 'volumes'));
 
 /** Tasks of other modes stay on their node anyway. */
 export const isMovable = ({ spec }: Service): boolean =>

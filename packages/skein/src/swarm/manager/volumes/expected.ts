@@ -10,6 +10,7 @@ import {
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import { checkCopy, type Expected, type Refusal } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
+import { hasDefault } from '../defaults.ts';
 import { newVolume } from '../tasks.ts';
 import {
   claimsIn,
@@ -59,7 +60,7 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
 
 /** The tasks of a global service have no claims. Their node knows whether it has had the volume. */
 export function expectedOfGlobal(tx: ReadTransaction, { spec, serviceId }: Task, now: number): ExpectedVolume[] {
-  if (!tx.list('cluster')[0]?.waitsForVolumes || tx.get('service', serviceId)?.spec?.mode.case !== 'global') return [];
+  if (!hasDefault(tx, 'volumes') || tx.get('service', serviceId)?.spec?.mode.case !== 'global') return [];
   return mountsOf(spec)
     .filter((mount) => kindOf(tx, mount) === Kind.LOCAL && !mount.readOnly && /^[\w.-]+$/.test(mount.source))
     .map(({ source: volume }) =>

@@ -1,0 +1,95 @@
+/** The defaults that releases have changed. A swarm or host keeps those of its release until the user adopts others. */
+import { naturalOrder } from './text/natural-order.ts';
+
+export interface Default {
+  /** A host's default with the name of a key of daemon.json yields to that key. */
+  readonly name: string;
+  /** The first release in which new swarms and hosts have it. */
+  readonly release: string;
+  /** Managers decide by a swarm's default, and each daemon by a host's. */
+  readonly scope: 'swarm' | 'host';
+  /** What it changes, as a sentence without the full stop. */
+  readonly change: string;
+  /** What it can delete, or take away from a running tool. Users have to confirm that. */
+  readonly risk?: string;
+  /** `skein migrate` leaves it on. */
+  readonly isMigrated?: true;
+}
+
+/** Oldest first. A released row never changes its name or release. */
+const table = [
+  {
+    name: 'disk-cleanup',
+    release: '0.3.0',
+    scope: 'host',
+    change: 'A node frees space when its disk is almost full',
+    risk: 'It deletes build cache, and unused images that a registry has',
+  },
+  {
+    name: 'log-rotation',
+    release: '0.3.0',
+    scope: 'host',
+    change: "A new container's json-file log is limited, unless it has max-size",
+    risk: 'It deletes the oldest lines beyond 5 files of 20 MB',
+  },
+  {
+    name: 'flow-cache',
+    release: '0.3.0',
+    scope: 'host',
+    change: 'Busy TCP connections of published ports bypass the firewall for 100 ms at a time',
+    risk: "Your firewall's counters, quotas and rate limits see only a sample of their packets",
+  },
+  {
+    name: 'check-binds',
+    release: '0.3.0',
+    scope: 'host',
+    change: 'As with dockerd, a bind of the data root needs the propagation rslave or rshared',
+    risk: 'A new container with another propagation is refused',
+  },
+  {
+    name: 'limit-docker-socket',
+    release: '0.4.0',
+    scope: 'host',
+    change: "/run/docker.sock serves only Docker's routes",
+    risk: 'A tool that calls routes below /skein there needs /run/skein.sock',
+    isMigrated: true,
+  },
+  {
+    name: 'report-as-docker',
+    release: '0.4.0',
+    scope: 'host',
+    change: "Other programs see Docker's version, and the names and files that monitors look for",
+    isMigrated: true,
+  },
+  {
+    name: 'volumes',
+    release: '0.4.0',
+    scope: 'swarm',
+    change: 'A task waits for the node of its volumes, and is their only writer',
+    risk: 'A service with data no longer fails over to an empty volume, and ignores start-first',
+  },
+  {
+    name: 'remote-containers',
+    release: '0.4.0',
+    scope: 'swarm',
+    change: 'Managers answer logs, exec, inspect, stats, top and cp for tasks on other nodes',
+    risk: "The clients of a manager's socket proxy reach those containers, too",
+  },
+] as const satisfies readonly Default[];
+
+export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];
+
+export const defaults: readonly (Default & { readonly name: DefaultName })[] = table;
+
+/** Stands in for a release on hosts and in swarms that came from dockerd. */
+export const migrated = 'migrated';
+/** The releases that can be adopted, oldest first. */
+export const defaultReleases = ['0.2.0', migrated, ...new Set(defaults.map(({ release }) => release))];
+export const newestDefaults = defaultReleases.at(-1) ?? '';
+
+/** @param release may be later than this build, after a downgrade. '' has no defaults. */
+export function releaseHas(release: string, name: DefaultName): boolean {
+  const row = defaults.find((each) => each.name === name);
+  if (row === undefined || release === migrated) return row?.isMigrated ?? false;
+  return naturalOrder(release, row.release) >= 0;
+}
