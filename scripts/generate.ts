@@ -1,6 +1,6 @@
 /**
  * Generates the protobuf modules in each `gen/` folder from the `.proto` files, with buf and protoc-gen-es, the OpenAPI
- * description, and the reference from the lists of routes, commands, fields, keys and checks. `--check` changes nothing
+ * description, and the reference from the lists of routes, commands, fields, keys, labels and checks. `--check` changes nothing
  * and fails if committed files differ.
  */
 import { execFileSync } from 'node:child_process';
@@ -12,6 +12,7 @@ import { compatibilityTables } from './compatibility-page.ts';
 import { configurationTables } from './configuration-page.ts';
 import { checkTables } from './doctor-page.ts';
 import { refusedSettings } from './downgrade-page.ts';
+import { labelTables } from './labels-page.ts';
 import { openApiDocument, routeTable } from './openapi/document.ts';
 
 /** Directory of `.proto` files → directory of the generated modules. */
@@ -79,6 +80,7 @@ const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promis
   ['docs/reference/compatibility.md', compatibilityTables],
   ['docs/reference/configuration.md', configurationTables],
   ['docs/reference/doctor.md', checkTables],
+  ['docs/reference/labels.md', labelTables],
 ];
 const marks = ['<!-- tables: written by npm run generate -->', '<!-- end of tables -->'] as const;
 for (const [path, tables] of pages) {

@@ -1,6 +1,6 @@
 /**
  * base: errors, identifiers, the logger and the event bus. Its subfolders have helpers for time, text, concurrency, the host
- * and the network, the data root's files, policy, templates and the messages of the protocols. It imports no other folder.
+ * and the network, the data root's files, labels, policy, templates and the messages of the protocols. It imports no other folder.
  */
 
 export { FairSlots, type Release } from './concurrency/fair-slots.ts';

@@ -1,6 +1,7 @@
 /** The specs that the role `deploy` may write. None of them reaches the host or another stack. */
 import { containerNamesLabel, linksLabel } from '../../base/containers/compose-labels.ts';
 import type * as api from '../../base/engine-api/index.ts';
+import { findLabel, skeinLabels } from '../../base/labels/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { defaultCapabilities } from '../../runtime/container/index.ts';
@@ -39,9 +40,8 @@ const networkFields: Fields = {
   Options: whole('encrypted com.docker.network.driver.mtu'),
 };
 
-/** Of Skein's own labels, these concern only the object that has them. */
-const harmlessLabel =
-  /^skein\.(stack\.|publish\.|balance\.|policy\.|schedule|volumes|(failover|ingress\.source|doctor\.skip|broadcast|cache)$)/;
+/** Releases have let the role set any key that begins like this. An unknown one has no effect. */
+const toleratedKey = /^skein\.(stack\.|publish\.|balance\.|policy\.|schedule|volumes)/;
 /** Docker's API, and the swarm's own. A published port would take them from the host, like those below 1024. */
 const hostPorts = [2375, 2376, 2377, 4789, 7946];
 
@@ -59,12 +59,14 @@ function checkFields(demand: Demand, value: unknown, fields: Fields): void {
   demand(unlisted === undefined, `set ${unlisted}`);
 }
 
+function maySet(key: string): boolean {
+  const label = findLabel(key);
+  return label ? label.role === 'deploy' : !key.startsWith('skein.') || toleratedKey.test(key);
+}
+
 function checkLabels(demand: Demand, stack: string, labels: Readonly<Record<string, string>> | null | undefined): void {
   for (const [key, value] of Object.entries(labels ?? {}))
-    demand(
-      key === stackLabel ? value === stack : !key.startsWith('skein.') || harmlessLabel.test(key),
-      `set the label ${key}=${value}`,
-    );
+    demand(key === stackLabel ? value === stack : maySet(key), `set the label ${key}=${value}`);
 }
 
 export function checkNetwork(tx: ReadTransaction, role: DeployRole, body: NetworkCreateBody): void {
@@ -90,7 +92,7 @@ export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: Servi
     (Labels?.[containerNamesLabel] ?? `${stack}-`).startsWith(`${stack}-`),
     `set ${containerNamesLabel} to another stack's`,
   );
-  for (const volume of Labels?.['skein.volumes.with']?.split(',') ?? [])
+  for (const volume of Labels?.[skeinLabels.volumesWith.key]?.split(',') ?? [])
     demand(isNameOf(tx, stack, volume), `follow the volume ${volume}`);
   const driver = task?.LogDriver?.Name || 'json-file';
   demand(['json-file', 'local', 'none'].includes(driver), `use the log driver ${driver}, which runs on the host`);

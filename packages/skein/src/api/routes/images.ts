@@ -1,6 +1,7 @@
 /** /images and /distribution. */
 import type * as api from '../../base/engine-api/index.ts';
 import { errorText, ifCode, SkeinError } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { StepFailure } from '../../runtime/build/index.ts';
 import { bestPlatform, decodeRegistryAuth, familiarName, parseReference } from '../../runtime/container/index.ts';
 import type { CommitOptions, Filters, ImageSummary, NamedImage, RegistryAuth } from '../../runtime/container/types.ts';
@@ -60,7 +61,7 @@ export function imageRoutes(engine: Engine): Route[] {
         );
       const local = resolvesForService(call) ? await engine.imagePins.resolve(name, isInRegistry) : undefined;
       if (local) {
-        const annotations = { 'skein.image-id': local.id };
+        const annotations = { [skeinLabels.imageId.key]: local.id };
         return json({ Descriptor: { mediaType: localImageType, digest: local.digest, annotations }, Platforms: [] });
       }
       const { descriptor, platforms } = await askRegistry();

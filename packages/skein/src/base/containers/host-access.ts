@@ -4,12 +4,13 @@
  */
 import { posix } from 'node:path';
 import { errorText, invalid, SkeinError } from '../errors.ts';
+import { skeinLabels } from '../labels/index.ts';
 import type { Plugin } from '../swarmkit/features.ts';
 import { type Device, isCdiName, parseDevice } from './devices.ts';
 
-export const devicesLabel = 'skein.devices';
-export const privilegedLabel = 'skein.privileged';
-export const socketLabel = 'skein.socket';
+export const devicesLabel = skeinLabels.devices.key;
+export const privilegedLabel = skeinLabels.privileged.key;
+export const socketLabel = skeinLabels.socket.key;
 const pluginTypes = { device: 'SkeinDevice', privilege: 'SkeinPrivilege' } as const;
 
 export interface HostAccess {

@@ -1,6 +1,7 @@
 /** Names a service's image as Docker's client does. */
 import { CommandError } from '../command-error.ts';
 import type { EngineClient, ServiceSpec } from '../engine-api/index.ts';
+import { skeinLabels } from '../labels/index.ts';
 
 /**
  * @returns the image's name as docker stores it: without Docker Hub's prefix, and with the tag `latest` if it has none.
@@ -49,7 +50,7 @@ export async function resolveDigest(
       query: { local: 'true' },
     });
     if (Descriptor?.digest && !image.includes('@')) container.Image = `${image}@${Descriptor.digest}`;
-    const id = Descriptor?.annotations?.['skein.image-id'];
+    const id = Descriptor?.annotations?.[skeinLabels.imageId.key];
     if (id) onLocal?.(id);
     const platforms = Platforms?.map(({ architecture, os }) => ({ Architecture: architecture ?? '', OS: os ?? '' }));
     if (platforms?.length) task.Placement = { ...task.Placement, Platforms: platforms };

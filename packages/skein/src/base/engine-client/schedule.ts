@@ -1,8 +1,9 @@
 /** Clients recognise scheduled jobs with these helpers. */
 import { CommandError } from '../command-error.ts';
 import type { Service } from '../engine-api/index.ts';
+import { skeinLabels } from '../labels/index.ts';
 
-export const scheduleLabel = 'skein.schedule';
+export const scheduleLabel = skeinLabels.schedule.key;
 
 export const hasSchedule = (spec: Service['Spec']): boolean => spec?.Labels?.[scheduleLabel] !== undefined;
 

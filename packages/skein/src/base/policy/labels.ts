@@ -1,17 +1,16 @@
 /** Reads the `skein.policy.*` labels of a service or network. */
 
 import { invalid, SkeinError } from '../errors.ts';
+import { keysFor, skeinLabels } from '../labels/index.ts';
 import { didYouMean } from '../text/closest.ts';
 import { parseEgress, parseFrom, quoted } from './entries.ts';
 import type { Entry, Labels, Mode, Rule, Rules } from './types.ts';
 
-const prefix = 'skein.policy.';
-export const fromLabel = `${prefix}from`;
-export const egressLabel = `${prefix}egress`;
-export const modeLabel = `${prefix}mode`;
+export const fromLabel = skeinLabels.policyFrom.key;
+export const egressLabel = skeinLabels.policyEgress.key;
+export const modeLabel = skeinLabels.policyMode.key;
 export const stackLabel = 'com.docker.stack.namespace';
 const modes = ['enforce', 'audit'] as const;
-const keysOf = { service: [fromLabel, egressLabel, modeLabel], network: [fromLabel, modeLabel] };
 
 /** Includes near misses such as `skein.policy` and `Skein.Policy_from`, whose author also expects protection. */
 export function isPolicyLabel(key: string): boolean {
@@ -33,7 +32,7 @@ export function readLabels(
   labels: Labels,
 ): { rules: Rules; problems: LabelProblem[] } {
   const stack = labels[stackLabel] ?? '';
-  const known = keysOf[kind];
+  const known = keysFor(kind).filter(isPolicyLabel);
   const problems = Object.keys(labels)
     .filter((key) => isPolicyLabel(key) && !known.includes(key))
     .map((key) => ({ key, message: unknownLabel(key, known) }));

@@ -2,13 +2,14 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { SwarmNode } from '../../base/engine-api/index.ts';
 import { errorText } from '../../base/errors.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { Client } from './client.ts';
 import { ContextStore, type Managers } from './contexts.ts';
 import { type Host, parseHost } from './host.ts';
 import type { Environment } from './settings.ts';
 
 /** The node label that says how ssh reaches the node. */
-export const sshLabel = 'skein.ssh';
+export const sshLabel = skeinLabels.ssh.key;
 /** The others are tried after this time. */
 const headStartMs = 2_000;
 /** Without a quorum, the list of nodes does not come. */

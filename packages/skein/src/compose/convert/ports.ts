@@ -2,6 +2,7 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import type { PortConfig } from '../../base/engine-api/index.ts';
+import { keyForPort, skeinLabels } from '../../base/labels/index.ts';
 import type { ComposeService } from '../read/schema.ts';
 import type { Port } from '../read/short-syntax.ts';
 import { present } from './scope.ts';
@@ -35,6 +36,8 @@ export function portsOf(service: ComposeService): PortConfig[] {
     );
 }
 
+const addressKey = (port: string | number): string => keyForPort(skeinLabels.publishAddress, port);
+
 /** @returns the labels `skein.publish.PORT.address`. @throws CommandError if the file's own labels say something else. */
 export function addressLabels(service: ComposeService): Record<string, string> {
   const labels: Record<string, string> = {};
@@ -45,7 +48,7 @@ export function addressLabels(service: ComposeService): Record<string, string> {
   )) {
     const isAlike = new Set(ports.map(({ addresses }) => addresses.join())).size === 1;
     for (const { protocol = 'tcp', addresses } of ports.filter(({ addresses }) => addresses.length > 0)) {
-      const [general, specific] = [`skein.publish.${number}.address`, `skein.publish.${number}/${protocol}.address`];
+      const [general, specific] = [addressKey(number), addressKey(`${number}/${protocol}`)];
       const [key, value] = [isAlike ? general : specific, addresses.join(',')];
       // A label chooses among all addresses, so it does not contradict them.
       if (value === anyIpv4 && (own[specific] ?? own[general]) !== undefined) continue;

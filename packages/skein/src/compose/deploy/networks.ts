@@ -1,5 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { Network, NetworkCreate } from '../../base/engine-api/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { isUserDefined, networkName, networkRequest, usedNetworks } from '../convert/objects.ts';
 import { swarmName } from '../convert/scope.ts';
 import type { ComposeFile } from '../read/schema.ts';
@@ -25,7 +26,7 @@ export async function deployNetworks(target: Target, file: ComposeFile): Promise
 }
 
 async function update({ client, reporter, isDryRun }: Target, network: Network, wanted: NetworkCreate): Promise<void> {
-  const broadcasts = (of: NetworkCreate): boolean => of.Labels?.['skein.broadcast'] === 'true';
+  const broadcasts = (of: NetworkCreate): boolean => of.Labels?.[skeinLabels.broadcast.key] === 'true';
   if (broadcasts(network) !== broadcasts(wanted))
     reporter.warn(`network ${nameOf(network)} keeps its label skein.broadcast: to change it, remove the stack first`);
   const body = policyChange(network, wanted);

@@ -8,6 +8,7 @@ import type { ConfigReference, DataObject, DataSpec, SecretReference } from '../
 import { isConflict } from '../../base/engine-client/conflicts.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { asEmptyFile, fileSpec, isEmptyFile } from '../convert/objects.ts';
 import { scoped } from '../convert/scope.ts';
 import type { ComposeFile, ComposeFileObject, FileReference } from '../read/schema.ts';
@@ -15,7 +16,7 @@ import { nameOf, stackOf } from '../stack-objects.ts';
 import { create, failing, remove, type Target } from './target.ts';
 
 /** Label of the later versions, with the name of the first one. */
-const versionLabel = 'skein.stack.version-of';
+const versionLabel = skeinLabels.versionOf.key;
 /** swarmkit's limit for the names of secrets and configs. */
 const maxNameLength = 64;
 /** Default mode of the file for a secret or config. */

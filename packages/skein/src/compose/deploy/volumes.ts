@@ -1,6 +1,7 @@
 /** Makes the data of a Compose project last: its services wait for their volumes, and share the node of a common one. */
 import { CommandError } from '../../base/command-error.ts';
 import type { VolumeCheck } from '../../base/engine-api/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { serviceName } from '../convert/scope.ts';
 import { serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
@@ -10,7 +11,7 @@ import type { Change } from './changes.ts';
 import type { PlannedService } from './services.ts';
 import { ifFound, type Target } from './target.ts';
 
-const volumesLabel = 'skein.volumes';
+const volumesLabel = skeinLabels.volumes.key;
 
 /** @returns the stack with the labels and constraints for that. @throws CommandError if they contradict the files. */
 export async function withLastingData({ client, reporter }: Target, stack: Stack): Promise<Stack> {
@@ -37,7 +38,7 @@ export async function withLastingData({ client, reporter }: Target, stack: Stack
 function sharing(service: ComposeService): ComposeService {
   const { labels = {}, mode = '' } = service.deploy ?? {};
   const isFree = mode.startsWith('global') || (mode.endsWith('job') && !service.volumes?.length);
-  if (isFree || ['fast', 'patient'].includes(labels['skein.failover'] ?? '')) return service;
+  if (isFree || ['fast', 'patient'].includes(labels[skeinLabels.failover.key] ?? '')) return service;
   return { ...service, deploy: { ...service.deploy, labels: { [volumesLabel]: 'share', ...labels } } };
 }
 
@@ -48,7 +49,7 @@ function together(service: ComposeService, { Volumes, Constraints }: VolumeCheck
     ...service.deploy,
     labels: {
       ...labels,
-      ...((Volumes.length > 1 || Volumes[0]?.startsWith('/')) && { [`${volumesLabel}.with`]: Volumes.join(',') }),
+      ...((Volumes.length > 1 || Volumes[0]?.startsWith('/')) && { [skeinLabels.volumesWith.key]: Volumes.join(',') }),
     },
     ...(Constraints.length > 0 && { placement: { ...placement, constraints: Constraints } }),
   };
@@ -64,7 +65,7 @@ export function onlyTiesToData({ existing, spec, changes }: PlannedService): boo
     path.startsWith(`Labels[${volumesLabel}`) || path.startsWith('TaskTemplate.Placement.Constraints[');
   // 0.3.0 did not bring together the services that share a directory of the host.
   const [hadPaths, hasPaths] = [existing?.Spec, spec].map((each) =>
-    /(^|,)\//.test(each?.Labels?.[`${volumesLabel}.with`] ?? ''),
+    /(^|,)\//.test(each?.Labels?.[skeinLabels.volumesWith.key] ?? ''),
   );
   const label = existing?.Spec?.Labels?.[volumesLabel];
   return (

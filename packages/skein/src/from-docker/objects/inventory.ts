@@ -2,6 +2,7 @@
 
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { kindRefusal } from '../../runtime/container/index.ts';
 import type { Engine } from './engine.ts';
 
@@ -125,7 +126,7 @@ export type Container = z.infer<typeof containerShape>;
 
 export const taskLabel = 'com.docker.swarm.task.id';
 /** Label of the containers that keep the anonymous volumes of a `--rm` container while it stops. */
-export const holderLabel = 'skein.migration.holder';
+export const holderLabel = skeinLabels.holder.key;
 
 export const infoShape = z.object({
   Name: z.string(),

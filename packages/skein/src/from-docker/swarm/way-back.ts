@@ -1,23 +1,24 @@
 /** Finds the parts of a swarm that a Docker manager would break, or would silently stop protecting. */
 import { isIPv6 } from 'node:net';
+import { findLabel } from '../../base/labels/index.ts';
 import { unlockKeyOf } from '../../swarm/manager/index.ts';
 import type { SwarmObjects } from './state.ts';
 
 export const wireguardRefusal =
   'the swarm uses WireGuard, which dockerd does not have: create a new swarm with dockerd';
 
-/** dockerd ignores these labels. Without them, connections and ports are open, or tasks lack what they need. */
-const enforcedLabel = /^skein\.(?:policy\.|publish\.|(?:broadcast|devices|privileged|socket|stack\.links)$)/;
-/** Without these, a task may run twice, or a client loses its session. Their other values promise no more than dockerd does. */
-const enforcedValues = ['skein.failover=never', 'skein.balance.sticky=client'];
+function isHarmfulToIgnore(key: string, value: string | undefined): boolean {
+  const dockerd = findLabel(key)?.dockerd;
+  // The author of a mistyped key also expects protection.
+  if (dockerd === undefined) return /^skein\.(?:policy|publish)\./.test(key);
+  return typeof dockerd === 'object' ? dockerd.harmfulValue === value : dockerd === 'harmful';
+}
 
 /** @returns a sentence with the remedy for each. */
 export function unsupportedByDocker({ clusters, networks, services }: SwarmObjects): string[] {
   const found: string[] = [];
   const checkLabels = (owner: string, labels: Readonly<Record<string, string>> = {}): void => {
-    const names = Object.keys(labels).filter(
-      (name) => enforcedLabel.test(name) || enforcedValues.includes(`${name}=${labels[name]}`),
-    );
+    const names = Object.keys(labels).filter((name) => isHarmfulToIgnore(name, labels[name]));
     if (names.length > 0) found.push(`dockerd would ignore ${names.join(', ')} of ${owner}: remove the label first`);
   };
   if (clusters.some((cluster) => unlockKeyOf(cluster)?.isKnown === false))

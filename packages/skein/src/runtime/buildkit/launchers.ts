@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { getCACertificates } from 'node:tls';
 import { evidenceText } from '../../base/containers/evidence.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import type { ResolvConf } from '../../net/discovery/index.ts';
 import { defaultHostConfig, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime, PullProgress } from '../container/types.ts';
@@ -16,7 +17,7 @@ export const defaultImage = 'moby/buildkit:v0.32.2';
 /** The container is privileged, so its image must not change behind the tag. */
 const defaultDigest = 'sha256:28a898719c18a33f4e8000685287fa36fd0dd9560c6440227d3a732d79bb41d8';
 const containerName = 'skein_buildkit';
-const ownLabel = 'skein.buildkit';
+const ownLabel = skeinLabels.buildkit.key;
 const stopSeconds = 10;
 /** The end of the program's log that explains a failure, in characters. */
 const keptLog = 2000;

@@ -1,6 +1,7 @@
 /** `docker pull`: gets the manifest for this platform, then config and layers. Each layer is unpacked while later ones arrive. */
 import { EventEmitter, on } from 'node:events';
 import { invalid, SkeinError, shortId } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { unlessAborted } from '../../base/time/clock.ts';
 import { nowText } from '../../base/time/timestamps.ts';
 import type { Containerd } from '../containerd/client.ts';
@@ -146,7 +147,7 @@ export async function fetchDocuments(
 
 async function imageIdOf(containerd: Containerd, name: string): Promise<string | undefined> {
   const { images } = await containerd.images.list({ filters: [`name==${JSON.stringify(name)}`] });
-  return images[0]?.labels['skein.image-id'];
+  return images[0]?.labels[skeinLabels.imageId.key];
 }
 
 async function platformManifest(

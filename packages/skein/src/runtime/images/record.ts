@@ -6,6 +6,7 @@
  * layers.
  */
 import { invalid } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { type Containerd, isAlreadyExists, snapshotter } from '../containerd/client.ts';
 import type { Image } from '../containerd/gen/images_pb.js';
 import { chainIds, type Descriptor, digestOf, type ImageConfig, mediaTypes } from '../registry/manifest.ts';
@@ -13,14 +14,14 @@ import { keepSnapshot, type Lease, unpackLayer, writeDocument } from './content.
 import { keepLayer, type LayerArchive, verifyLayer } from './layers.ts';
 
 /** Label of every record: the image ID. */
-export const imageIdLabel = 'skein.image-id';
+export const imageIdLabel = skeinLabels.imageId.key;
 /** Label on an image's own record: RFC 3339 time of its last tag. */
-export const lastTagLabel = 'skein.last-tag-time';
+export const lastTagLabel = skeinLabels.lastTag.key;
 /** Label on a committed image's own record: the ID of the container's image. */
-export const parentLabel = 'skein.parent';
+export const parentLabel = skeinLabels.parent.key;
 
 /** Label on a tag's record: `true` while it is the tag that a migration has brought along, so its time means nothing. */
-export const migratedLabel = 'skein.migrated';
+export const migratedLabel = skeinLabels.migrated.key;
 
 /** Layers, config and manifest of an image, ready to be stored. */
 export interface NewImage {

@@ -1,6 +1,7 @@
 /** Images that no container uses, and that a pull would bring back. */
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { hasCode, loadExisting, withTimeout } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../containerd/gen/images_pb.js';
 import { RepositoryClient } from '../registry/client.ts';
@@ -12,7 +13,7 @@ import { recordImageId } from './record.ts';
 import type { SpareImage, SpareImages } from './types.ts';
 
 /** When the image's last container was removed. It is on the config, because the time of a record says when it was tagged. */
-const lastUseLabel = 'skein.last-use';
+const lastUseLabel = skeinLabels.lastUse.key;
 /** A caller that has pulled or looked up an image gets this long to create its container. */
 const graceMs = 30_000;
 const registryTimeoutMs = 15_000;

@@ -4,6 +4,7 @@
  */
 
 import { rpcInvalid } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
@@ -15,16 +16,11 @@ import { hasData } from './volumes/data.ts';
 import { writesToPlugin } from './volumes/plugins.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
-export const failoverLabel = 'skein.failover';
-/**
- * - `fast`: when the host does not answer, after about 4 s
- * - `patient`: when the node has missed three heartbeats, and only if another node can run the task
- * - `never`: only when the node is drained, removed, or down for a day
- */
-const policies = ['fast', 'patient', 'never'] as const;
+export const failoverLabel = skeinLabels.failover.key;
+const policies = skeinLabels.failover.values;
 type Policy = (typeof policies)[number];
 
-/** @throws RpcError InvalidArgument for an unknown policy. */
+/** @throws RpcError InvalidArgument for an unknown policy, even if the service has it already. */
 export function checkFailover(spec: ServiceSpec): void {
   const label = spec.annotations?.labels[failoverLabel];
   if (label !== undefined && !isPolicy(label))

@@ -1,6 +1,6 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
-import { linksLabel } from '../../base/containers/compose-labels.ts';
-import { type Feature, hasFeature, socketLabel } from '../../base/index.ts';
+import { type Feature, hasFeature } from '../../base/index.ts';
+import { allLabels, type Label, skeinLabels } from '../../base/labels/index.ts';
 import { egressLabel, fromLabel } from '../../base/policy/index.ts';
 import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { hasBroadcast, readScopes } from '../spec/index.ts';
@@ -39,13 +39,13 @@ export const needs: readonly Need[] = [
       spec.runtime.value.image.includes('@'),
   },
   {
-    feature: 'broadcast',
+    feature: skeinLabels.broadcast.needs.feature,
     setting: 'a network with skein.broadcast',
     remedy: upgrade,
     applies: ({ networks }) => networks.some(({ spec }) => hasBroadcast(spec)),
   },
   {
-    feature: 'scoped-ports',
+    feature: skeinLabels.publishAddress.needs.feature,
     setting: 'publishing on one address or some nodes',
     remedy: upgrade,
     applies: ({ task, labels }) =>
@@ -53,31 +53,29 @@ export const needs: readonly Need[] = [
       // Earlier releases stored the labels without applying them.
       readScopes(labels, task.endpoint?.spec?.ports ?? []).ports.some(({ scope }) => scope),
   },
+  ...allLabels.flatMap(needOfLabel),
   {
-    feature: 'links',
-    setting: 'an alias in links',
-    remedy: 'run this version of Skein there, or give the linked service that alias on its network',
-    applies: ({ task: { spec } }) => spec?.runtime.case === 'container' && linksLabel in spec.runtime.value.labels,
-  },
-  {
-    feature: 'engine-relay',
-    setting: socketLabel,
-    remedy: upgrade,
-    applies: ({ task: { spec } }) => spec?.runtime.case === 'container' && socketLabel in spec.runtime.value.labels,
-  },
-  {
-    feature: 'policy',
+    feature: skeinLabels.policyFrom.needs.feature,
     setting: `a network with ${fromLabel}`,
     remedy: upgradeOrBpf,
     applies: ({ networks, tx }) => networks.some((network) => isEnforced(tx, network)),
   },
   {
-    feature: 'egress',
+    feature: skeinLabels.policyEgress.needs.feature,
     setting: egressLabel,
     remedy: upgradeOrBpf,
     applies: ({ task, tx }) => enforcesEgress(tx.get('service', task.serviceId)),
   },
 ];
+
+/** @returns the need of each task whose service or container has the label. */
+function needOfLabel({ key, on, needs: need }: Label): Need[] {
+  if (need === undefined || need.hasRule) return [];
+  const applies = ({ task: { spec }, labels }: Demand): boolean =>
+    (on.includes('service') && key in labels) ||
+    (on.includes('container') && spec?.runtime.case === 'container' && key in spec.runtime.value.labels);
+  return [{ setting: key, remedy: upgrade, ...need, applies }];
+}
 
 /** @returns whether the node has the feature, or the task does not need it. */
 export function meetsNeed(tx: ReadTransaction, task: Task, node: Node, need: Need): boolean {

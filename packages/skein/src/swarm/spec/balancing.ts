@@ -1,10 +1,10 @@
 /** The labels `skein.balance.*` of a service. */
 import { didYouMean } from '../../base/index.ts';
-import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
+import { invalidLabel, type Labels, quoted, skeinLabels } from '../../base/labels/index.ts';
 
-const preferLabel = 'skein.balance.prefer';
-const stickyLabel = 'skein.balance.sticky';
-export const balanceLabels = [preferLabel, stickyLabel];
+const preferLabel = skeinLabels.prefer.key;
+const stickyLabel = skeinLabels.sticky.key;
+export const balanceLabels: readonly string[] = [preferLabel, stickyLabel];
 const nodeLabel = /^(?:node|engine)\.labels\.[\w.\-/]{1,200}$/;
 
 export interface Balancing {
@@ -28,12 +28,11 @@ function propertyOf(value: string): string {
 }
 
 export function balancingProblems(labels: Labels): string[] {
-  const problems = choiceProblems(labels, stickyLabel, ['client', 'none']);
   const value = labels[preferLabel];
-  if (value === undefined || value === 'none' || propertyOf(value) !== '') return problems;
+  if (value === undefined || value === 'none' || propertyOf(value) !== '') return [];
   const word = value.slice(0, 80);
   const name = /[\w-]+$/.exec(word)?.[0] ?? 'zone';
   const suggestion = didYouMean(word, ['node', 'none', `node.labels.${name}`, `engine.labels.${name}`]);
   const why = `${quoted(value)} is not "node", "none" or a label of nodes such as "node.labels.zone"${suggestion}`;
-  return [...problems, invalidLabel(preferLabel, why)];
+  return [invalidLabel(preferLabel, why)];
 }

@@ -74,7 +74,7 @@ test("mistakes in a service's labels are reported with the closest valid one", (
     ['skein.broadcast', 'true', /is for networks/],
   ];
   for (const [key, value, expected] of cases) assert.match(problemsOf({ [key]: value }).join(), expected);
-  const others = ['skein.failover', 'skein.policy.from', 'skein.virtual-ip', 'publish'];
+  const others = ['skein.failovr', 'skein.policy.from', 'skein.virtual-ip', 'publish'];
   assert.deepEqual(problemsOf(Object.fromEntries(others.map((key) => [key, 'x']))), []);
   const value = { labels: { 'skein.publish.8080.address': '127.0.0.1' } };
   const misplaced = create(ServiceSpecSchema, { task: { runtime: { case: 'container', value } } });

@@ -1,18 +1,25 @@
-/** Finds the mistakes in the labels for publishing, balancing and broadcast. */
-import { closest, devicesLabel, didYouMean, privilegedLabel, socketLabel } from '../../base/index.ts';
+/** Finds the mistakes in labels for which a manager refuses a service or a network. */
+import { closest, didYouMean } from '../../base/index.ts';
+import {
+  belongsOn,
+  invalidLabel,
+  keysFor,
+  type Labels,
+  listItems,
+  quoted,
+  skeinLabels,
+  valueProblems,
+} from '../../base/labels/index.ts';
 import { EndpointSpec_ResolutionMode, type NetworkSpec, type ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { balanceLabels, balancingProblems } from './balancing.ts';
-import { allPorts, isPublishLabel, publishLabelsLike, readScopes } from './port-scopes.ts';
-import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
-import { scheduleDoubts, scheduleLabels, scheduleProblems } from './schedule.ts';
-import { volumeProblems, volumesLabel, withLabel } from './volumes.ts';
+import { allPorts, publishLabelsLike, readScopes } from './port-scopes.ts';
+import { scheduleDoubts, scheduleProblems } from './schedule.ts';
+import { volumeProblems } from './volumes.ts';
 
 /** `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does. `client` keeps them. */
-export const ingressSourceLabel = 'skein.ingress.source';
-const broadcastLabel = 'skein.broadcast';
-const skipLabel = 'skein.doctor.skip';
-const skippableChecks = ['services', 'programs', 'traffic', 'names'];
-const fixedServiceLabels = [ingressSourceLabel, ...balanceLabels, ...scheduleLabels, volumesLabel, withLabel];
+export const ingressSourceLabel = skeinLabels.ingressSource.key;
+const broadcastLabel = skeinLabels.broadcast.key;
+/** Near misses of these are refused, and all others get a warning. A new topic would refuse what a release accepts. */
 const ownTopics = ['publish', 'balance', 'broadcast', 'ingress', 'schedule', 'cron', 'timezone', 'volumes'];
 /** Similar words that are not mistakes for those. */
 const otherTopics = ['policy', 'egress'];
@@ -23,35 +30,34 @@ function isMeant(key: string): boolean {
   return ownTopics.includes(closest(topic, [...ownTopics, ...otherTopics]) ?? '');
 }
 
-const isServiceLabel = (key: string): boolean => fixedServiceLabels.includes(key) || isPublishLabel(key);
 const meantKeys = (labels: Labels | undefined): string[] => Object.keys(labels ?? {}).filter(isMeant);
 
-function unknownLabel(key: string, known: readonly string[], list: string): string {
-  return `unknown label ${quoted(key)}${didYouMean(key.slice(0, 80), known)}: ${list}`;
+function unknownLabel(key: string, holder: 'service' | 'network', similar: readonly string[] = []): string {
+  const known = keysFor(holder);
+  const suggestion = didYouMean(key.slice(0, 80), [...known.filter((each) => !each.includes('PORT')), ...similar]);
+  return `unknown label ${quoted(key)}${suggestion}: ${holder}s can have ${known.join(', ')}`;
 }
 
 /** @returns the checks of `skein doctor` that leave out a service with these labels. */
-export const skippedChecks = (labels: Labels): string[] =>
-  (labels[skipLabel] ?? '').split(',').flatMap((name) => name.trim() || []);
+export const skippedChecks = (labels: Labels): string[] => listItems(labels[skeinLabels.doctorSkip.key]);
 
 export function serviceLabelProblems(spec: ServiceSpec): string[] {
   const { annotations, endpoint, task } = spec;
   const labels = annotations?.labels ?? {};
   const ports = allPorts(endpoint);
-  const list = `services can have ${fixedServiceLabels.join(', ')}, skein.publish.PORT.address and skein.publish.PORT.nodes`;
   const unknown = meantKeys(labels)
-    .filter((key) => !isServiceLabel(key))
+    .filter((key) => !belongsOn('service', key))
     .map((key) =>
-      key === broadcastLabel
+      belongsOn('network', key)
         ? invalidLabel(key, 'it is for networks: set it when you create the network')
-        : unknownLabel(key, [...fixedServiceLabels, ...publishLabelsLike(key.slice(0, 80), ports)], list),
+        : unknownLabel(key, 'service', publishLabelsLike(key.slice(0, 80), ports)),
     );
   const ofContainer = task?.runtime.case === 'container' ? task.runtime.value.labels : {};
   const misplaced = meantKeys(ofContainer).map((key) =>
     invalidLabel(key, 'it has no effect on a container: use --label, or deploy.labels in a stack file'),
   );
-  const forContainers = [devicesLabel, privilegedLabel, socketLabel]
-    .filter((key) => key in labels)
+  const forContainers = keysFor('container')
+    .filter((key) => key in labels && !belongsOn('service', key))
     .map((key) => invalidLabel(key, 'it has no effect on a service: use --container-label, or labels in a stack file'));
   const withoutBalancer = (endpoint?.mode === EndpointSpec_ResolutionMode.DNSRR ? balanceLabels : [])
     .filter((key) => (labels[key] ?? 'none') !== 'none')
@@ -61,9 +67,8 @@ export function serviceLabelProblems(spec: ServiceSpec): string[] {
     ...misplaced,
     ...forContainers,
     ...withoutBalancer,
-    ...choiceProblems(ofContainer, socketLabel, ['read', 'read,logs']),
-    ...choiceProblems(labels, ingressSourceLabel, ['client', 'masquerade']),
-    ...skippedChecks(labels).flatMap((name) => choiceProblems({ [skipLabel]: name }, skipLabel, skippableChecks)),
+    ...valueProblems('container', ofContainer),
+    ...valueProblems('service', labels),
     ...balancingProblems(labels),
     ...volumeProblems(spec),
     ...scheduleProblems(spec),
@@ -78,13 +83,13 @@ export const hasBroadcast = (spec: NetworkSpec | undefined): boolean =>
 export function networkLabelProblems(spec: NetworkSpec): string[] {
   const labels = spec.annotations?.labels ?? {};
   const unknown = meantKeys(labels)
-    .filter((key) => key !== broadcastLabel)
+    .filter((key) => !belongsOn('network', key))
     .map((key) =>
-      isServiceLabel(key)
+      belongsOn('service', key)
         ? invalidLabel(key, "it is for services: set it on the network's services")
-        : unknownLabel(key, [broadcastLabel], `networks can have ${broadcastLabel}`),
+        : unknownLabel(key, 'network'),
     );
-  const problems = [...unknown, ...choiceProblems(labels, broadcastLabel, ['true', 'false'])];
+  const problems = [...unknown, ...valueProblems('network', labels)];
   if (hasBroadcast(spec) && spec.ingress)
     problems.push(
       invalidLabel(broadcastLabel, 'the ingress network carries only published ports: leave the label out'),

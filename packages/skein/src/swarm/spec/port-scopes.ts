@@ -6,12 +6,12 @@
  */
 import { create } from '@bufbuild/protobuf';
 import { closest, didYouMean, RpcError, rpcInvalid } from '../../base/index.ts';
+import { invalidLabel, keyForPort, type Labels, quoted, skeinLabels } from '../../base/labels/index.ts';
 import { contains, familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../../base/network/subnet.ts';
 import { type PortConfig, PortConfig_Protocol, PortScopeSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { parseConstraints } from './constraints.ts';
-import { invalidLabel, type Labels, quoted } from './problems.ts';
 
-const prefix = 'skein.publish.';
+const portLabels = [skeinLabels.publishAddress, skeinLabels.publishNodes];
 const keyPattern = /^skein\.publish\.([^.]+)\.(address|nodes)$/;
 const maxItems = 32;
 const linkLocal = parseSubnet('fe80::/10');
@@ -31,13 +31,11 @@ export function separatePorts(ports: readonly PortConfig[]): { ports: PortConfig
   return { ports: ports.filter(({ scope }) => !scope), scopedPorts: ports.filter(({ scope }) => scope) };
 }
 
-export const isPublishLabel = (key: string): boolean => keyPattern.test(key);
-
 /** @returns the labels that a mistyped key may stand for: those of the port in it, or else of the first port. */
 export function publishLabelsLike(key: string, ports: readonly PortConfig[]): string[] {
   const [first] = ports;
   const name = /(?:auto-)?\d+(?:\/[a-z]+)?/.exec(key)?.[0] ?? (first && namesOf(first)[1]);
-  return name === undefined ? [] : [`${prefix}${name}.address`, `${prefix}${name}.nodes`];
+  return name === undefined ? [] : portLabels.map((label) => keyForPort(label, name));
 }
 
 /** @returns how labels name a port, the more specific name first: `53/udp` and `53`, or `auto-80` for the target 80. */
@@ -66,8 +64,8 @@ export function readScopes(labels: Labels, ports: readonly PortConfig[]): { port
     }
   }
   const scoped = ports.map((port): PortConfig => {
-    const [addresses, nodes] = ['address', 'nodes'].map((kind) => {
-      const [specific, general] = namesOf(port).map((name) => values.get(`${prefix}${name}.${kind}`));
+    const [addresses, nodes] = portLabels.map((label) => {
+      const [specific, general] = namesOf(port).map((name) => values.get(keyForPort(label, name)));
       return specific ?? general;
     });
     const scope = (addresses ?? nodes) && create(PortScopeSchema, { addresses: addresses ?? [], nodes: nodes ?? [] });
@@ -81,7 +79,7 @@ function noSuchPort(key: string, name: string, ports: readonly PortConfig[]): st
   const byTarget = ports.find(({ targetPort }) => String(targetPort) === name);
   const all = ports.slice(0, maxItems).map((port) => namesOf(port)[1]);
   const meant = byTarget ? namesOf(byTarget)[1] : (closest(name.slice(0, 20), all) ?? all[0]);
-  const suggestion = meant === undefined ? '' : ` (did you mean "${prefix}${meant}.${key.split('.').at(-1)}"?)`;
+  const suggestion = meant === undefined ? '' : ` (did you mean "${key.split('.').with(2, meant).join('.')}"?)`;
   return `the service does not publish port ${quoted(name)}${suggestion}: name a published port, or remove the label`;
 }
 

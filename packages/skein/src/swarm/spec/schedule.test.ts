@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import fc from 'fast-check';
+import type { Labels } from '../../base/labels/index.ts';
 import { ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { serviceLabelProblems } from './labels.ts';
-import type { Labels } from './problems.ts';
 import { dueAfter } from './schedule.ts';
 
 function problems(labels: Labels, mode: 'globalJob' | 'global' = 'globalJob', container: Labels = {}): string {

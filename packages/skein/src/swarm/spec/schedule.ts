@@ -1,12 +1,11 @@
 /** The labels that run a job at fixed times. */
 import { Cron } from 'croner';
 import { didYouMean, errorText, printable } from '../../base/index.ts';
+import { invalidLabel, quoted, skeinLabels } from '../../base/labels/index.ts';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { invalidLabel, quoted } from './problems.ts';
 
-const scheduleLabel = 'skein.schedule';
-const timeZoneLabel = 'skein.schedule.timezone';
-export const scheduleLabels = [scheduleLabel, timeZoneLabel];
+const scheduleLabel = skeinLabels.schedule.key;
+const timeZoneLabel = skeinLabels.timeZone.key;
 
 /** A run that begins later than this was missed. A clock that differs by more is wrong. */
 export const scheduleToleranceMs = 60_000;

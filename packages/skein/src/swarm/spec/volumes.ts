@@ -1,31 +1,26 @@
 /** The labels and driver options that say how a task depends on its volumes. */
 
 import { isSystemPath } from '../../base/host/system-path.ts';
+import { type Labels, skeinLabels, valueProblems } from '../../base/labels/index.ts';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { choiceProblems, type Labels } from './problems.ts';
 
-/** Of a service. */
-export const volumesLabel = 'skein.volumes';
-/** Of a service that shares: further volumes, separated by commas, whose node is also its own. */
-export const withLabel = 'skein.volumes.with';
-/** Of a volume: `true` says that its content may be lost. */
-export const cacheLabel = 'skein.cache';
-/** Of a volume that stands for an anonymous one: `SERVICE_ID.SLOT`. */
-export const slotLabel = 'skein.slot';
-/** Of an anonymous volume that a slot has adopted: the path at which its tasks mount it. */
-export const slotTargetLabel = 'skein.slot.target';
+export const volumesLabel = skeinLabels.volumes.key;
+export const withLabel = skeinLabels.volumesWith.key;
+export const cacheLabel = skeinLabels.cache.key;
+export const slotLabel = skeinLabels.slot.key;
+export const slotTargetLabel = skeinLabels.slotTarget.key;
 
 /**
  * - `follow`: a task goes to the node of its volumes, and fails over if that node cannot run it
  * - `wait`: it waits for that node, and is the only writer of its copy
  * - `share`: it also runs beside the other users of its volumes, and keeps its anonymous volumes
  */
-const policies = ['follow', 'wait', 'share'] as const;
+const policies = skeinLabels.volumes.values;
 export type VolumePolicy = (typeof policies)[number];
 
 /** @param waitsByDefault the swarm's setting. It does not apply to a service that asks for failover. */
 export function volumePolicyOf(labels: Labels | undefined, waitsByDefault = false): VolumePolicy {
-  const waits = waitsByDefault && !['fast', 'patient'].includes(labels?.['skein.failover'] ?? '');
+  const waits = waitsByDefault && !['fast', 'patient'].includes(labels?.[skeinLabels.failover.key] ?? '');
   return policies.find((policy) => policy === labels?.[volumesLabel]) ?? (waits ? 'wait' : 'follow');
 }
 
@@ -52,15 +47,12 @@ export function volumeProblems({ annotations, task, mode }: ServiceSpec): string
   const isGlobal = mode.case === 'global' || mode.case === 'globalJob';
   const mounts = task?.runtime.case === 'container' ? task.runtime.value.mounts : [];
   return [
-    ...choiceProblems(labels, volumesLabel, policies),
     ...(isGlobal && volumesLabel in labels
       ? [`label ${volumesLabel} has no effect on a global service, whose tasks never change their node: remove it`]
       : []),
     ...(withLabel in labels && volumePolicyOf(labels) !== 'share'
       ? [`label ${withLabel} has no effect without ${volumesLabel}=share: add that, or remove it`]
       : []),
-    ...mounts.flatMap(({ volumeOptions }) =>
-      choiceProblems(volumeOptions?.labels ?? {}, cacheLabel, ['true', 'false']),
-    ),
+    ...mounts.flatMap(({ volumeOptions }) => valueProblems('volume', volumeOptions?.labels ?? {})),
   ];
 }

@@ -1,6 +1,7 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { PortConfig, Service } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { keyForPort, skeinLabels } from '../../../base/labels/index.ts';
 import { naturalOrder } from '../../../base/text/natural-order.ts';
 import { printable } from '../../../base/text/printable.ts';
 import { type Context, command } from '../../command/command.ts';
@@ -51,8 +52,8 @@ function addressesOf({ PublishedPort, TargetPort, Protocol }: PortConfig, servic
   const labels = service.Spec?.Labels ?? {};
   const isFixed = (service.Spec?.EndpointSpec?.Ports ?? []).some((port) => port.PublishedPort === PublishedPort);
   const number = isFixed ? (PublishedPort ?? 0) : `auto-${TargetPort ?? 0}`;
-  const value =
-    labels[`skein.publish.${number}/${Protocol || 'tcp'}.address`] ?? labels[`skein.publish.${number}.address`];
+  const valueFor = (port: string | number) => labels[keyForPort(skeinLabels.publishAddress, port)];
+  const value = valueFor(`${number}/${Protocol || 'tcp'}`) ?? valueFor(number);
   return (value ?? '*')
     .split(',')
     .map((item) => printable(item.trim()))

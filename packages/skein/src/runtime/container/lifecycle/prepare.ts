@@ -2,6 +2,7 @@
 import { chmod, chown, constants, mkdir, open, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorText, ifCode, invalid, SkeinError } from '../../../base/index.ts';
+import { skeinLabels } from '../../../base/labels/index.ts';
 import { isAlreadyExists, snapshotter, unlessNotFound } from '../../containerd/client.ts';
 import type { Shim } from '../../containerd/shim-groups.ts';
 import { type Context, cgroupOf } from '../context.ts';
@@ -36,7 +37,7 @@ export const runtimeName = 'io.containerd.runc.v2';
 /** Of `--pid` and `--ipc`: the rest is a container's ID. */
 export const joinPrefix = 'container:';
 export const specType = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
-const idLabel = 'skein.container';
+const idLabel = skeinLabels.container.key;
 
 /** Files of the container itself: path inside → name in its directory. */
 const etcFiles = new Map([

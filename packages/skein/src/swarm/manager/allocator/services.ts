@@ -1,5 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { RpcError } from '../../../base/index.ts';
+import { listItems, skeinLabels } from '../../../base/labels/index.ts';
 import {
   type Endpoint,
   type Endpoint_VirtualIP,
@@ -25,12 +26,11 @@ import { allocatePorts, publishesThroughIngress } from './ports.ts';
  * Label that requests specific virtual IPs, separated by commas: one per network and family. It is read when the
  * virtual IPs are allocated.
  */
-export const virtualIpLabel = 'skein.virtual-ip';
+export const virtualIpLabel = skeinLabels.virtualIp.key;
 
 /** @returns the virtual IPs that a service's label requests. */
 export function wantedVirtualIps(spec: ServiceSpec | undefined): string[] {
-  const label = spec?.annotations?.labels[virtualIpLabel] ?? '';
-  return label.split(',').flatMap((text) => text.trim() || []);
+  return listItems(spec?.annotations?.labels[virtualIpLabel]);
 }
 
 /** @returns the networks of a service's tasks: from the task spec, or from the service spec of old clients. */

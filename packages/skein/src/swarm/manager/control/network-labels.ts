@@ -1,5 +1,6 @@
 import { clone } from '@bufbuild/protobuf';
 import { printable, rpcInvalid } from '../../../base/index.ts';
+import { skeinLabels } from '../../../base/labels/index.ts';
 import { type Network, NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { networkLabelProblems } from '../../spec/index.ts';
 import { isOverlay, networkName, predefinedLabel } from '../allocator/index.ts';
@@ -10,7 +11,7 @@ import type { ControlOptions } from './options.ts';
 import { checkMembers, checkNetworkPolicy } from './policy.ts';
 
 /** Nodes read these once, when they build the network. */
-const fixedLabels = ['skein.broadcast', predefinedLabel];
+const fixedLabels = [skeinLabels.broadcast.key, predefinedLabel];
 
 export function networkLabelControl({ store }: ControlOptions): Pick<Control, 'relabelNetwork'> {
   return {

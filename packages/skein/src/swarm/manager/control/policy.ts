@@ -1,5 +1,6 @@
 /** Checks the policy labels of services and networks. Only changes are checked: earlier releases stored any label. */
 import { type Feature, hasFeature, printable, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { skeinLabels } from '../../../base/labels/index.ts';
 import {
   egressLabel,
   fromLabel,
@@ -86,7 +87,7 @@ function driverObstacle({ spec }: Network): string | undefined {
 }
 
 function broadcastObstacle(network: Network): string | undefined {
-  return labelsOf(network)['skein.broadcast'] === 'true'
+  return labelsOf(network)[skeinLabels.broadcast.key] === 'true'
     ? 'has skein.broadcast=true, which lets members use any address'
     : undefined;
 }

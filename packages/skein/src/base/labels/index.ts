@@ -1,0 +1,5 @@
+/** labels: the table of all `skein.*` labels, the checks of their values, and the warnings for those without an effect. */
+export { belongsOn, findLabel, keyForPort, keysFor, valueProblems } from './lookup.ts';
+export { invalidLabel, quoted } from './problems.ts';
+export { allLabels, listItems, skeinLabels } from './table.ts';
+export type { Holder, Label, Labels } from './types.ts';

@@ -1,0 +1,306 @@
+/** Every `skein.*` label. Validation, warnings, roles, the scheduler, the way back to dockerd and the reference read this. */
+import { choiceProblems } from './problems.ts';
+import type { Label } from './types.ts';
+
+export const listItems = (value = ''): string[] => value.split(',').flatMap((item) => item.trim() || []);
+
+const booleans = ['true', 'false'];
+const atOnce = 'at once, and restarts no task';
+const rolling = 'with a rolling update';
+const rejected = 'is rejected';
+const tolerated = 'is rejected. One that the service has already is ignored';
+const volumesPage = '../guides/volumes.md#if-the-node-cannot-run-the-task';
+const balancingPage = '../guides/publishing.md#near-and-sticky-balancing';
+
+/** A label that changes only its own service, which can do without it. */
+const ofService = { on: ['service'], role: 'deploy', dockerd: 'harmless', invalid: tolerated } as const;
+const ofPort = {
+  ...ofService,
+  page: '../guides/publishing.md',
+  applies: rolling,
+  invalid: 'is rejected. One that the service has already makes new tasks with public ports fail',
+  dockerd: 'harmful',
+  needs: { feature: 'scoped-ports', hasRule: true },
+} as const;
+const ofPolicy = {
+  ...ofService,
+  page: '../guides/policy.md',
+  applies: atOnce,
+  invalid: rejected,
+  dockerd: 'harmful',
+} as const;
+const ofSchedule = {
+  ...ofService,
+  applies: 'at once, and disturbs no run',
+  invalid: `${tolerated}, and the doctor reports it`,
+} as const;
+const hostAccess = { on: ['container'], role: 'admin', dockerd: 'harmful', applies: rolling } as const;
+
+const ofStack = (key: string, values: string, effect: string, on: Label['on'] = ['service']): Label => ({
+  ...internal(key, on, effect, values),
+  setBy: 'stack deploy',
+  role: 'deploy',
+});
+
+function internal(key: string, on: Label['on'], effect: string, values = ''): Label {
+  return { key, on, values, effect, setBy: 'skein', role: 'admin', dockerd: 'harmless' };
+}
+
+export const skeinLabels = {
+  failover: {
+    ...ofService,
+    key: 'skein.failover',
+    page: '../adr/0011-deaths.md',
+    values: ['fast', 'patient', 'never'],
+    effect: [
+      'A task is replaced as soon as its host does not answer. This is the default without lasting data',
+      'It is replaced after three missed heartbeats, and only if another node can run it. This is the default with a writable named volume or bind mount. The volume of a [plugin](../guides/plugins.md#where-a-task-runs) needs the label',
+      'It is replaced only when its node is drained, removed, or down for a day',
+    ],
+    applies: atOnce,
+    invalid: rejected,
+    // A task could run twice.
+    dockerd: { harmfulValue: 'never' },
+  },
+  volumes: {
+    ...ofService,
+    key: 'skein.volumes',
+    page: volumesPage,
+    values: ['follow', 'wait', 'share'],
+    effect:
+      "What a task does if the node of its volumes cannot run it. The default is the swarm's, and `share` with `--compose`. Global services reject it",
+    applies: 'to new tasks, and restarts none',
+  },
+  volumesWith: {
+    ...ofService,
+    key: 'skein.volumes.with',
+    values: 'volumes and paths, separated by commas',
+    effect: 'With `share`: the first task also goes to the node of these. `--compose` sets it',
+    applies: 'to new tasks, and restarts none',
+  },
+  ingressSource: {
+    ...ofService,
+    key: 'skein.ingress.source',
+    page: '../adr/0008-client-addresses.md',
+    values: ['client', 'masquerade'],
+    effect: [
+      "Behind the routing mesh, tasks see the client's address, even with `CAP_NET_ADMIN`",
+      "Tasks see a node's address instead, as with Docker. This is the default with `CAP_NET_ADMIN` or privileges",
+    ],
+    applies: 'to new tasks: run `docker service update --force`',
+  },
+  publishAddress: {
+    ...ofPort,
+    key: 'skein.publish.PORT.address',
+    values: 'addresses and subnets',
+    effect: 'The published port is open only on these addresses',
+  },
+  publishNodes: {
+    ...ofPort,
+    key: 'skein.publish.PORT.nodes',
+    values: 'constraints',
+    effect: 'The published port is open only on these nodes',
+  },
+  prefer: {
+    ...ofService,
+    key: 'skein.balance.prefer',
+    page: balancingPage,
+    values: '`node`, `node.labels.NAME`, `none`',
+    effect: 'Clients use the tasks on their own node, or on nodes with the same label',
+    applies: atOnce,
+  },
+  sticky: {
+    ...ofService,
+    key: 'skein.balance.sticky',
+    page: balancingPage,
+    values: ['client', 'none'],
+    effect: 'Each client keeps its task',
+    applies: atOnce,
+    // A client would lose its session.
+    dockerd: { harmfulValue: 'client' },
+  },
+  virtualIp: {
+    ...ofService,
+    key: 'skein.virtual-ip',
+    values: 'addresses, separated by commas',
+    effect: 'The service gets these virtual IPs: one for each network and address family',
+    applies: 'when the service joins a network. It keeps the virtual IPs that it has',
+    invalid: "is rejected if none of the service's networks contains it",
+    role: 'admin',
+  },
+  policyFrom: {
+    ...ofPolicy,
+    key: 'skein.policy.from',
+    on: ['service', 'network'],
+    values: 'clients',
+    effect: 'Only these clients may connect. Overlay networks also take it',
+    needs: { feature: 'policy', hasRule: true },
+  },
+  policyEgress: {
+    ...ofPolicy,
+    key: 'skein.policy.egress',
+    values: 'destinations',
+    effect: 'Only connections to these destinations are allowed',
+    needs: { feature: 'egress', hasRule: true },
+  },
+  policyMode: {
+    ...ofPolicy,
+    key: 'skein.policy.mode',
+    on: ['service', 'network'],
+    values: '`enforce`, `audit`',
+    effect: 'Whether other connections are denied, or only recorded. Overlay networks also take it',
+  },
+  schedule: {
+    ...ofSchedule,
+    key: 'skein.schedule',
+    page: '../guides/backups.md',
+    values: 'a cron expression',
+    effect:
+      'The job runs at these times and with `--force`, but not after other updates. Its `skein.failover` is `never` by default',
+  },
+  timeZone: {
+    ...ofSchedule,
+    key: 'skein.schedule.timezone',
+    values: 'a name such as `Europe/Berlin`, but no abbreviation with several meanings',
+    effect: 'The time zone of the schedule. The default is `UTC`',
+  },
+  doctorSkip: {
+    ...ofService,
+    key: 'skein.doctor.skip',
+    on: ['service', 'container', 'standalone'],
+    page: '../operations/troubleshooting.md#symptoms',
+    values: '`services`, `programs`, `traffic`, `names`, separated by commas',
+    check: (value) =>
+      listItems(value).flatMap((name) => choiceProblems(name, ['services', 'programs', 'traffic', 'names'])),
+    effect:
+      'These checks leave out the service, also for the dashboard and the alerts. Containers also take `programs` and `traffic`',
+    applies: 'at the next run of the doctor',
+  },
+
+  devices: {
+    ...hostAccess,
+    key: 'skein.devices',
+    page: '../guides/devices.md',
+    values: 'paths and CDI names, separated by commas',
+    effect: 'Each task gets these devices, on a node that allows them',
+    invalid: rejected,
+  },
+  privileged: {
+    ...hostAccess,
+    key: 'skein.privileged',
+    page: '../guides/devices.md',
+    values: booleans,
+    effect: 'Each task is privileged, on a node that allows it',
+    invalid: rejected,
+  },
+  socket: {
+    ...hostAccess,
+    key: 'skein.socket',
+    page: '../operations/access.md#a-socket-for-a-service',
+    values: ['read', 'read,logs'],
+    effect: 'Each task gets a socket with the role `read`, without or with logs',
+    invalid: tolerated,
+    needs: { feature: 'engine-relay' },
+  },
+
+  broadcast: {
+    key: 'skein.broadcast',
+    on: ['network'],
+    page: '../guides/broadcast.md',
+    values: booleans,
+    effect: 'Broadcast, multicast and floating addresses cross hosts. It is fixed when the network is created',
+    role: 'deploy',
+    dockerd: 'harmful',
+    needs: { feature: 'broadcast', hasRule: true },
+  },
+  cache: {
+    key: 'skein.cache',
+    on: ['volume'],
+    page: volumesPage,
+    values: booleans,
+    effect: 'The content may be lost, so the volume ties no task to its node',
+    role: 'deploy',
+    dockerd: 'harmless',
+  },
+  ssh: {
+    key: 'skein.ssh',
+    on: ['node'],
+    page: '../operations/cluster.md#create',
+    values: '`ssh://USER@HOST`',
+    effect: 'Tells `skein cluster` how to reach the node. `create` and `add` set it',
+    role: 'admin',
+    dockerd: 'harmless',
+  },
+
+  containerNames: ofStack(
+    'skein.stack.container-names',
+    '`STACK-SERVICE`',
+    'With `--compose`: gives the [names](stack-files.md#names) `STACK-SERVICE-1` and so on',
+  ),
+  dependsOn: ofStack(
+    'skein.stack.depends-on',
+    'services',
+    'With `--compose` and `depends_on`: `stack rm` stops these after this one',
+  ),
+  deployment: ofStack(
+    'skein.stack.deployment',
+    'a number',
+    'With `--compose`: the deployment that last wrote the service, for [rollbacks](deployments.md#rollback)',
+  ),
+  links: {
+    ...ofStack(
+      'skein.stack.links',
+      '`SERVICE:ALIAS,…`',
+      'With `--compose` and aliases in `links`: names that only this container has for other services',
+      ['container'],
+    ),
+    dockerd: 'harmful',
+    needs: {
+      feature: 'links',
+      setting: 'an alias in links',
+      remedy: 'run this version of Skein there, or give the linked service that alias on its network',
+    },
+  },
+  mayFinish: ofStack(
+    'skein.stack.may-finish',
+    '`true`',
+    'With `--compose`, if the service need not restart: a task whose program [exits with 0 by itself](stack-files.md#what---compose-changes) is not replaced',
+  ),
+  networkName: ofStack('skein.stack.name', 'a name', 'The name that the file asks for, if a swarm does not allow it', [
+    'network',
+  ]),
+  ranAgain: ofStack(
+    'skein.stack.ran-again',
+    '`true`',
+    'With `--compose`, if the service runs once: the latest deployment only ran it again, and kept its number',
+  ),
+  servesEarly: ofStack(
+    'skein.stack.serves-early',
+    '`true`',
+    'With `--compose`, if another service depends on it with `service_started`: while no task is healthy, the virtual IP leads to the starting ones',
+  ),
+  versionOf: ofStack(
+    'skein.stack.version-of',
+    'a name',
+    'On [later versions](deployments.md#secrets-and-configs): the name of the first version',
+    ['secret', 'config'],
+  ),
+
+  slot: internal('skein.slot', ['volume'], "The volume stands for a slot's anonymous one", '`SERVICE_ID.SLOT`'),
+  slotTarget: internal(
+    'skein.slot.target',
+    ['volume'],
+    'A slot took this anonymous volume over from an earlier task, which mounted it there',
+    'a path',
+  ),
+  buildkit: internal('skein.buildkit', ['standalone'], 'The container runs [BuildKit](builds.md#buildkit)'),
+  holder: internal('skein.migration.holder', ['standalone'], 'A temporary container of `skein migrate`'),
+  container: internal('skein.container', ['containerd'], "The container's name"),
+  imageId: internal('skein.image-id', ['containerd'], "The image's ID"),
+  lastTag: internal('skein.last-tag-time', ['containerd'], 'When the image was last tagged'),
+  lastUse: internal('skein.last-use', ['containerd'], 'When the image was last used'),
+  migrated: internal('skein.migrated', ['containerd'], 'A migration brought the tag along, so its time means nothing'),
+  parent: internal('skein.parent', ['containerd'], 'The image of the container that was committed'),
+} as const satisfies Record<string, Label>;
+
+export const allLabels: readonly Label[] = Object.values(skeinLabels);
