@@ -3,6 +3,7 @@
 import type { Writable } from 'node:stream';
 import type * as api from '../../base/engine-api/index.ts';
 import { jsonText, loadExisting, SkeinError } from '../../base/index.ts';
+import { labelWarnings } from '../../base/labels/index.ts';
 import { checkDataRootBind, givenMounts, signalNumber } from '../../runtime/container/index.ts';
 import type { Filters, LogEntry, MountSpec, WaitCondition } from '../../runtime/container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
@@ -151,6 +152,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
   );
   // Tasks and existing containers are not checked: earlier releases have accepted them.
   const bindWarnings = givenMounts(request.hostConfig).flatMap((mount) => checkBind(mount, engine.host));
+  const ofLabels = labelWarnings('standalone', call.query.get('name') ?? '', request.config.Labels);
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
   const NetworkMode = completeNetworkId(engine, request.hostConfig.NetworkMode ?? 'default');
@@ -164,7 +166,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
       const isReference = error instanceof SkeinError && error.message.startsWith('No such container');
       throw isReference ? invalid(error.message, error) : error;
     });
-  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...bindWarnings] }, 201);
+  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...bindWarnings, ...ofLabels] }, 201);
 }
 
 /** Scripts for 0.2.0 may have a bind that dockerd refuses, so upgraded hosts accept it. @returns a warning then. */

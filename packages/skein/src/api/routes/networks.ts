@@ -2,6 +2,7 @@
 
 import type * as api from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/index.ts';
+import { labelWarnings } from '../../base/labels/index.ts';
 import type { EndpointRequest, NodeDriverName } from '../../net/sandbox/types.ts';
 import type { Filters } from '../../runtime/container/types.ts';
 import { leaderTimeoutMs, NotLeader } from '../../swarm/manager/index.ts';
@@ -263,7 +264,7 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply<Created>
   checkConfigReferences(body);
   if (body.ConfigOnly) {
     const { id } = engine.nodeNetworks.configs.create(body.Name, nodeNetworkConfig(body));
-    return json({ Id: id, Warning: '' }, 201);
+    return created(id, body);
   }
   if (driver !== 'overlay' && !isNodeDriver(driver)) throw new SkeinError('NotFound', `plugin "${driver}" not found`);
   if (isNodeDriver(driver) && body.Scope !== 'swarm') return createNodeNetwork(engine, body, driver);
@@ -279,6 +280,11 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply<Created>
   if (asksForEncryption(driver, body.Options) && !call.isForwarded)
     engine.networking.requireEncryption({ name: body.Name });
   return createSwarmNetwork(engine, { ...body, Driver: driver, IPAM: body.IPAM });
+}
+
+function created(Id: string, { Name, Labels }: NetworkCreateBody, ofSettings = ''): Reply<Created> {
+  const ofLabels = labelWarnings('network', Name, Labels).map((warning) => `${warning}.`);
+  return json({ Id, Warning: [ofSettings, ...ofLabels].join(' ').trim() }, 201);
 }
 
 const hasConfig = ({ nodeNetworks }: Engine, wanted: string): boolean =>
@@ -300,14 +306,14 @@ async function createNodeNetwork(
   };
   const id =
     body.Name === gatewayName ? await engine.networking.createGateway(request) : engine.nodeNetworks.create(request).id;
-  return json({ Id: id, Warning: idleSettings(body, driver) }, 201);
+  return created(id, body, idleSettings(body, driver));
 }
 
 function createSwarmNetwork(engine: Engine, body: NetworkCreateBody): Reply<Created> {
   const { localNodeState, controlAvailable } = engine.swarm.status();
   if (localNodeState === 'active' && !controlAvailable) throw new SkeinError('PermissionDenied', workerCreates);
   const network = managerOf(engine).createNetwork(networkCreateToSpec(body));
-  return json({ Id: network.id, Warning: '' }, 201);
+  return created(network.id, body);
 }
 
 /** @returns the manager's control. On other nodes dockerd refuses to create a network with status 403. */

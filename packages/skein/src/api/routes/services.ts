@@ -2,6 +2,7 @@
 
 import type * as api from '../../base/engine-api/index.ts';
 import { generateName, SkeinError } from '../../base/index.ts';
+import { serviceWarningLines } from '../../base/labels/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
@@ -43,8 +44,10 @@ export function serviceRoutes(engine: Engine): Route[] {
       const ofLogin = assignLogin(engine, call, spec);
       const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
       const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
-      const warnings = [...ofLogin, ...ofVolumes, ...ofNames, ...(await engine.imagePins.pin(spec))];
+      const ofImage = await engine.imagePins.pin(spec);
       ensureName(control, spec);
+      const ofLabels = serviceWarningLines(serviceSpec.encode(spec));
+      const warnings = [...ofLabels, ...ofLogin, ...ofVolumes, ...ofNames, ...ofImage];
       return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);
     }),
     get('/services/:id', (call) => {
@@ -107,6 +110,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
     rollback === 'previous'
       ? []
       : [
+          ...serviceWarningLines(serviceSpec.encode(spec)),
           ...assignLogin(engine, call, spec, earlier),
           ...(await control.volumes.warnings(spec, current.spec, call.signal)),
           ...control.store.view((tx) => sharedNameWarnings(tx, spec, current.spec)),

@@ -3,3 +3,4 @@ export { belongsOn, findLabel, keyForPort, keysFor, valueProblems } from './look
 export { invalidLabel, quoted } from './problems.ts';
 export { allLabels, listItems, skeinLabels } from './table.ts';
 export type { Holder, Label, Labels } from './types.ts';
+export { labelWarnings, serviceWarningLines, warningLines } from './warnings.ts';

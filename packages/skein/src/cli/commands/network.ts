@@ -12,6 +12,7 @@ import { goTime, inspectAll, type Listing, printList, shortId } from '../output/
 import { confirm } from './confirm.ts';
 import { labelText } from './each.ts';
 import { formatFlag, inspectFlag } from './flags.ts';
+import { warnOfLabels } from './label-warnings.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
 
 interface Row {
@@ -170,6 +171,7 @@ const update = command(
     );
     const path = `/skein/networks/${encodeURIComponent(name)}` as const;
     if (changesLabels) await context.client.send(`${path}/labels`, { body: labels });
+    warnOfLabels(context, 'network', name, labels.Add);
     if (subnets.length > 0) await context.client.send(`${path}/subnets`, { body: { Config: [...named, ...free] } });
     context.out.write(`${name}\n`);
   },

@@ -10,6 +10,7 @@ import { title } from '../output/text.ts';
 import { drain } from './data/drain.ts';
 import { forEachName } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
+import { warnOfLabels } from './label-warnings.ts';
 import { prettyNode } from './node-pretty.ts';
 import { printTasks, taskFlags } from './tasks.ts';
 
@@ -175,12 +176,13 @@ const update = command(
   --label-rm list        Remove a node label if exists
   --role string          Role of the node ("worker", "manager")
   `,
-  (context, flags, names) =>
-    updateNodes(
+  async (context, flags, names) => {
+    const added = keyValues(flags.list('label-add'));
+    await updateNodes(
       context,
       names,
       (spec) => {
-        const labels = { ...spec.Labels, ...keyValues(flags.list('label-add')) };
+        const labels = { ...spec.Labels, ...added };
         for (const key of flags.list('label-rm')) {
           if (!(key in labels)) throw new CommandError(`key ${key} doesn't exist in node's labels`);
           delete labels[key];
@@ -193,7 +195,9 @@ const update = command(
         };
       },
       (name) => name,
-    ),
+    );
+    warnOfLabels(context, 'node', names.join(), added);
+  },
 );
 
 function roleCommand(verb: 'promote' | 'demote', role: 'manager' | 'worker', summary: string) {

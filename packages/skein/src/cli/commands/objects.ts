@@ -11,6 +11,7 @@ import { ago, goTime, inspectAll, type Listing, printList } from '../output/inde
 import { printableData, valueFilter, verbatim } from '../output/terminal.ts';
 import { forEachName, labelText } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
+import { warnOfLabels } from './label-warnings.ts';
 
 const labelsOf = (item: DataObject) => item.Spec?.Labels ?? {};
 
@@ -71,7 +72,9 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
         ...(driver && { Driver: { Name: driver } }),
         ...(flags.text('template-driver') && { Templating: { Name: flags.text('template-driver') } }),
       };
-      context.out.write(`${(await context.client.post(`${path}/create`, { body })).ID ?? ''}\n`);
+      const { ID } = await context.client.post(`${path}/create`, { body });
+      warnOfLabels(context, kind, name, body.Labels);
+      context.out.write(`${ID ?? ''}\n`);
     },
   );
   const list = command(

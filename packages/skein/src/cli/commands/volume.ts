@@ -8,6 +8,7 @@ import { humanSize, inspectAll, type Listing, printList } from '../output/index.
 import { assign, exportVolume, importVolume, listClusterVolumes, move } from './data/volumes.ts';
 import { forEachName, labelText } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
+import { warnOfLabels } from './label-warnings.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
 
 /** Docker's text for cluster volumes and for sizes that were not requested. */
@@ -86,7 +87,9 @@ const create = command(
       DriverOpts: keyValues(flags.list('opt')),
       Labels: keyValues(flags.list('label')),
     };
-    context.out.write(`${(await context.client.post('/volumes/create', { body })).Name ?? ''}\n`);
+    const created = (await context.client.post('/volumes/create', { body })).Name ?? '';
+    warnOfLabels(context, 'volume', created, body.Labels);
+    context.out.write(`${created}\n`);
   },
 );
 

@@ -1,6 +1,7 @@
 /** Builds a stack's images, and creates or updates its networks, secrets, configs and services. */
 
 import { CommandError } from '../../base/command-error.ts';
+import { serviceWarningLines } from '../../base/labels/index.ts';
 import { checkServices, refuseMistakes } from '../convert/check.ts';
 import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
@@ -8,6 +9,7 @@ import { labelled, nameOf } from '../stack-objects.ts';
 import { BuiltImages, withoutBuildSecrets } from './build.ts';
 import { checkWithManager } from './check.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
+import { objectWarningLines } from './label-warnings.ts';
 import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
 import { OrderedDeployment } from './order.ts';
@@ -35,7 +37,8 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   if (written.mistakes.length > 0 && (await labelled(target.client, '/services', written.name)).length === 0)
     refuseMistakes(written);
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
-  if (options.compose || target.isDryRun) await checkWithManager(target.client, withoutBuildSecrets(written), options);
+  const checksFirst = options.compose || target.isDryRun;
+  if (checksFirst) await checkWithManager(target.client, withoutBuildSecrets(written), options);
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
@@ -47,6 +50,9 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await configs.deploy(options.compose);
   const plan = await planServices(target, stack, { ...options, secrets, configs, built });
   await requirePortScopes(target.client, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
+  // The manager warns only of the services that are written. Without the check, it may still refuse a label.
+  const ofServices = checksFirst ? plan.flatMap(({ spec }) => serviceWarningLines(spec)) : [];
+  for (const line of [...objectWarningLines(stack), ...ofServices]) target.reporter.warn(line);
   if (options.compose) await keepUnchanged(target, stack, plan);
   // Only now, so that a missing network or secret removes nothing. New services may need the ports of the old ones.
   if (options.prune) await prune(target, stack);

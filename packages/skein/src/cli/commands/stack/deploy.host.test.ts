@@ -453,3 +453,21 @@ describe('stack deploy reports errors in Compose files', () => {
       assert.ok(!requests.some(({ line }) => line.startsWith('POST /services')));
     });
 });
+
+it('a dry run warns once of each label without an effect', async () => {
+  const file = `
+services:
+  db: {image: db, deploy: {labels: {skein.failovr: never}}, volumes: ["data:/data"]}
+  web: {image: web, volumes: ["data:/data"]}
+volumes: {data: {labels: {skein.cach: "true"}}}
+networks: {default: {labels: {skein.ssh: x}}}
+configs: {page: {content: text, labels: {skein.foo: x}}}
+`;
+  const { endings } = await deploy({ 'stack.yml': file }, { words: ['--dry-run', '--resolve-image=never'] });
+  assert.deepEqual(endings[0]?.stderr.trim().split('\n'), [
+    'WARNING: label "skein.ssh" has no effect on network app_default: set it on a node',
+    'WARNING: unknown label "skein.foo" on config app_page: correct it, or remove it',
+    'WARNING: unknown label "skein.failovr" on service app_db (did you mean "skein.failover"?): correct it, or remove it',
+    'WARNING: unknown label "skein.cach" on volume app_data (did you mean "skein.cache"?): correct it, or remove it',
+  ]);
+});

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { allLabels, type Holder, keyForPort, labelWarnings, serviceWarningLines } from './index.ts';
+
+const warningOf = (holder: Holder, key: string): string => labelWarnings(holder, 'db', { [key]: 'x' }).join('\n');
+
+test('an unknown label gets a warning with the nearest match', () => {
+  for (const key of ['skein.failovr', 'skein_failover', 'Skein.failover', 'skien.failover'])
+    assert.equal(
+      warningOf('service', key),
+      `unknown label "${key}" on service db (did you mean "skein.failover"?): correct it, or remove it`,
+    );
+  assert.match(warningOf('service', 'skein.virtual_ip'), /did you mean "skein.virtual-ip"/);
+  assert.match(warningOf('volume', 'skein.shh'), /did you mean "skein.ssh"\?\): set that on a node, or remove it$/);
+  assert.equal(warningOf('secret', 'skein.foo'), 'unknown label "skein.foo" on secret db: correct it, or remove it');
+});
+
+test('a label on the wrong kind of object gets a warning with the right one', () => {
+  for (const holder of ['container', 'standalone', 'network', 'volume', 'node', 'secret', 'config'] as const)
+    assert.match(warningOf(holder, 'skein.failover'), /has no effect on .* db: set it on a service \(--label/);
+  assert.match(warningOf('standalone', 'skein.socket'), /on container db: set it on a service's containers/);
+  assert.match(warningOf('service', 'skein.slot'), /only Skein sets it, so remove it$/);
+});
+
+test("labels in their place, and the user's own, get no warning", () => {
+  for (const label of allLabels)
+    for (const holder of label.on) assert.equal(warningOf(holder, keyForPort(label, '53/udp')), '');
+  for (const key of ['failover', 'skein', 'skein-team', 'com.example.skein.failover'])
+    assert.equal(warningOf('service', key), '');
+});
+
+test("a service's warnings cover its containers, and each volume once", () => {
+  const mount = { Source: 'data', VolumeOptions: { Labels: { 'skein.cach': 'true' } } };
+  const ContainerSpec = { Labels: { 'skein.ssh': '' }, Mounts: [mount, mount] };
+  assert.deepEqual(serviceWarningLines({ Name: 'db', TaskTemplate: { ContainerSpec } }), [
+    'WARNING: label "skein.ssh" has no effect on the containers of service db: set it on a node',
+    'WARNING: unknown label "skein.cach" on volume data (did you mean "skein.cache"?): correct it, or remove it',
+  ]);
+});
+
+test('many long keys get few and short warnings', () => {
+  const keys = Array.from({ length: 1000 }, (_, index) => `skein.\n${index}${'x'.repeat(1000)}`);
+  const warnings = labelWarnings('node', '', Object.fromEntries(keys.map((key) => [key, ''])));
+  assert.equal(warnings.length, 20);
+  for (const warning of warnings) assert.match(warning, /^.{100,160}$/);
+});
