@@ -103,6 +103,7 @@ export type { NextHop, Route, RouteSpec, RouteType } from './route/route-codec.t
 export { RouteSocket } from './route/route-socket.ts';
 export type { RouteLookup, Routes } from './route/routes.ts';
 export type { Rule, RuleAction, Rules } from './route/rules.ts';
+export { challengeOf, type Segment, segmentOf, sendFrames, sendSegments, type TcpEnds } from './segments.ts';
 export { type Connection, type Listener, listListeners, TcpConnections, UdpConnections } from './sock-diag.ts';
 export {
   type BindOptions,

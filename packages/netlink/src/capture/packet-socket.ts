@@ -158,6 +158,11 @@ export class PacketSocket implements Disposable {
     }
   }
 
+  /** Replaces the filter. Frames that have arrived stay. */
+  setFilter(filter: readonly FilterInstruction[]): void {
+    if (this.#open) attachFilter(this.#fd, encodeFilter(filter));
+  }
+
   /** Takes no further frames. Those that have arrived can still be read. */
   stop(): void {
     if (this.#open) attachFilter(this.#fd, rejectAll());

@@ -5,7 +5,7 @@
  */
 import { closeSync } from 'node:fs';
 import { hasCode } from '../errors.ts';
-import { familyOf, parseAddress } from '../ip.ts';
+import { familyOf } from '../ip.ts';
 import {
   AF_INET,
   AF_INET6,
@@ -24,6 +24,7 @@ import {
 import { bind, closeOnError, receive, sendTo, setReceiveBuffer, setSocketOption, socket } from '../kernel/libc.ts';
 import { inetAddress } from '../kernel/sockaddr.ts';
 import type { NetworkNamespace } from '../namespace.ts';
+import { tcpChecksum } from '../segments.ts';
 import { attachFilter, rawFilter } from './filter.ts';
 import { markOf, type ProbeMarks, probeOf } from './marks.ts';
 
@@ -129,7 +130,7 @@ export class ProbeSocket implements Disposable {
     segment[13] = isSyn ? SYN : ACK;
     segment.writeUInt16BE(WINDOW, 14);
     segment.set(options, HEADER_SIZE);
-    segment.writeUInt16BE(checksum(this.#source, destination, segment), 16);
+    segment.writeUInt16BE(tcpChecksum(this.#source, destination, segment), 16);
     return segment;
   }
 
@@ -150,22 +151,4 @@ export class ProbeSocket implements Disposable {
     this.#open = false;
     closeSync(this.#fd);
   }
-}
-
-/** RFC 9293 section 3.1 and RFC 8200 section 8.1: over a pseudo-header with the addresses, and the segment. */
-function checksum(source: string, destination: string, segment: Buffer): number {
-  const lengthAndProtocol = Buffer.alloc(8);
-  lengthAndProtocol.writeUInt32BE(segment.length, 0);
-  lengthAndProtocol[7] = IPPROTO_TCP;
-  const bytes = Buffer.concat([
-    parseAddress(source),
-    parseAddress(destination),
-    lengthAndProtocol,
-    segment,
-    Buffer.alloc(1),
-  ]);
-  let sum = 0;
-  for (let offset = 0; offset + 1 < bytes.length; offset += 2) sum += bytes.readUInt16BE(offset);
-  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
-  return ~sum & 0xffff;
 }

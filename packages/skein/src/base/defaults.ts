@@ -75,6 +75,12 @@ const table = [
     change: 'Managers answer logs, exec, inspect, stats, top and cp for tasks on other nodes',
     risk: "The clients of a manager's socket proxy reach those containers, too",
   },
+  {
+    name: 'wait',
+    release: '0.5.0',
+    scope: 'swarm',
+    change: 'A service keeps its name without a task, and new connections wait up to 30 s for a task that listens',
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

@@ -9,6 +9,7 @@ import { FirewalldZone, HostFirewall, NodeNetworks } from '../net/local/index.ts
 import { createOverlayDriver } from '../net/overlay/index.ts';
 import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../net/sandbox/index.ts';
 import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../runtime/container/index.ts';
+import { NodeServiceList } from '../tasks/executor/index.ts';
 import { keeperFiles } from './keeper/index.ts';
 import { followNameservers, hostNameservers, resolverOf } from './nameservers.ts';
 import { openEgress, openPolicy } from './policy.ts';
@@ -64,7 +65,12 @@ export async function openNetworking(daemon: DaemonProcess) {
     new ContainerNetwork({ ...below, stateDirectory: layout.sandboxes, hostResolver, logger: log('sandbox') }),
   );
   parts.use(followNameservers(hostResolver, () => network.renewResolvers(), log('discovery')));
-  return { ...below, nameServer, network, defaultId, policy: await openPolicy(daemon, overlay, network) };
+  const serviceList = new NodeServiceList({
+    file: join(paths.execRoot, 'services'),
+    apply: (list) => network.setServices(list),
+    logger: log('sandbox'),
+  });
+  return { ...below, nameServer, network, defaultId, serviceList, policy: await openPolicy(daemon, overlay, network) };
 }
 
 async function connectTime({ settings }: DaemonProcess) {

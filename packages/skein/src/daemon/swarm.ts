@@ -128,6 +128,7 @@ export async function openSwarm(
       cluster,
       attachments,
       policy,
+      serviceList: networking.serviceList,
       tlsInfo,
       fitness: watch,
       isRestarting: () => daemon.stop.isRestart,

@@ -3,4 +3,5 @@ export { belongsOn, findLabel, keyForPort, keysFor, valueProblems } from './look
 export { invalidLabel, quoted } from './problems.ts';
 export { allLabels, listItems, skeinLabels } from './table.ts';
 export type { Holder, Label, Labels } from './types.ts';
+export { defaultWaitMs, parseWait } from './wait.ts';
 export { labelWarnings, serviceWarningLines, warningLines } from './warnings.ts';

@@ -1,6 +1,7 @@
 /** Every `skein.*` label. Validation, warnings, roles, the scheduler, the way back to dockerd and the reference read this. */
 import { choiceProblems } from './problems.ts';
 import type { Label } from './types.ts';
+import { parseWait } from './wait.ts';
 
 export const listItems = (value = ''): string[] => value.split(',').flatMap((item) => item.trim() || []);
 
@@ -118,6 +119,19 @@ export const skeinLabels = {
     applies: atOnce,
     // A client would lose its session.
     dockerd: { harmfulValue: 'client' },
+  },
+  wait: {
+    ...ofService,
+    key: 'skein.wait',
+    page: '../guides/services.md#connections-wait-for-a-task',
+    values: 'a time up to `10m`, or `0`',
+    check: (value) =>
+      parseWait(value) === undefined
+        ? ['use a time of at most 10m, such as 45s, or 0 to refuse connections at once']
+        : [],
+    effect:
+      'How long new TCP connections wait for a task that listens. The default is `30s` with the defaults of 0.5.0, and otherwise `0`',
+    applies: atOnce,
   },
   virtualIp: {
     ...ofService,

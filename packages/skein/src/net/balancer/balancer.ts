@@ -21,7 +21,17 @@ import { createReport, type Report } from './problems.ts';
 import type { ProgramOptions } from './programs/loaded-programs.ts';
 import { TaskPrograms } from './programs/task-programs.ts';
 import { ClusterServices } from './services/cluster-services.ts';
-import type { BalancedClient, BalancerReport, EndedTask, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
+import type {
+  BalancedClient,
+  BalancerReport,
+  EndedTask,
+  IngressEntrance,
+  Listening,
+  LoadBalancer,
+  NewTask,
+  ServiceList,
+  ThisNode,
+} from './types.ts';
 
 export interface LoadBalancerOptions {
   readonly logger: Logger;
@@ -89,18 +99,21 @@ class Balancer implements LoadBalancer {
     const shared = { tables: this.#tables, scopes: this.scopes, logger, report: this.#report };
     const context = {
       ...shared,
-      services: this.#services.table,
+      services: this.#services,
       connectTime: this.#connectTime,
       taskPrograms: this.#taskPrograms,
       canLeaveUntracked: true,
       hasSctp: isSctpLoaded(),
     };
-    this.#clients = new Clients({ services: this.#services, context });
+    const schedule = (networkId: string): void => this.#passes.schedule(networkId);
+    this.#clients = new Clients({ services: this.#services, context, schedule });
     this.#entrance = new MeshEntrance({
       services: this.#services,
       meshPorts: this.#meshPorts,
       flowCache: this.flowCache,
+      host: this.#host,
       mode,
+      schedule,
       ...shared,
     });
     this.#addresses = new AddressWatch(
@@ -135,6 +148,18 @@ class Balancer implements LoadBalancer {
       .catch((error) => this.#report('cannot close ports of an earlier daemon', error));
   }
 
+  setServices(list: ServiceList): void {
+    this.#services.setServices(list);
+  }
+
+  warmUp(containerId: string, task: NewTask): void {
+    this.#clients.warmUp(containerId, task);
+  }
+
+  listening(containerId: string): Listening {
+    return this.#clients.listening(containerId);
+  }
+
   attach(spec: BalancedClient): void {
     this.#clients.attach(spec);
   }
@@ -164,7 +189,11 @@ class Balancer implements LoadBalancer {
   inspect(): BalancerReport {
     const { published, blocked } = this.#meshPorts.inspect();
     const withoutReturnPath = this.#clients.withoutReturnPath();
-    return { wrong: this.#clients.wrong(), withoutReturnPath, published, blocked, repairs: this.#tables.repairs() };
+    const waiting = [...this.#clients.waiting(), ...this.#entrance.waiting()].flatMap(([networkId, keys]) =>
+      keys.map((key) => ({ networkId, key, service: this.#services.nameOf(networkId, key) })),
+    );
+    const repairs = this.#tables.repairs();
+    return { wrong: this.#clients.wrong(), withoutReturnPath, published, blocked, waiting, repairs };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -187,8 +216,9 @@ class Balancer implements LoadBalancer {
 
   async #program(networks: ReadonlySet<string>): Promise<number> {
     const gone = new Map([...networks].map((networkId) => [networkId, this.#services.takeGone(networkId)]));
-    const busyMs = await this.#clients.program(gone, () => this.#passes.isClosed);
-    if (!this.#passes.isClosed) this.#entrance.program(gone);
+    const dead = new Map([...networks].map((networkId) => [networkId, this.#services.takeDead(networkId)]));
+    const busyMs = await this.#clients.program(gone, dead, () => this.#passes.isClosed);
+    if (!this.#passes.isClosed) this.#entrance.program(gone, dead);
     return busyMs;
   }
 

@@ -3,14 +3,29 @@
  * endpoint records in gossip tell it which tasks belong to a service.
  */
 import type { NetworkDB } from '@skein/gossip';
-import type { PortScope } from '../discovery/types.ts';
+import type { PortScope, ServiceList } from '../discovery/types.ts';
 import type { FlowCache } from '../flow-cache/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import type { PortProtocol } from './ports/port-place.ts';
 import type { Reservations } from './ports/reservations.ts';
 
 export type { PortProtocol } from './ports/port-place.ts';
-export type { PortScope };
+export type { PortScope, ServiceList };
+
+/** A task of this host that has just started, and for whose service connections wait. */
+export interface NewTask {
+  readonly serviceName: string;
+  readonly waitMs: number;
+  /** Called when the result of `listening` changes. */
+  readonly changed: () => void;
+}
+
+export interface Listening {
+  /** The task is new and does not listen yet, so it gets no connections. */
+  readonly warmsUp: boolean;
+  /** TCP ports at which it listens. */
+  readonly openPorts: readonly number[];
+}
 
 /** A task on the ingress network that has ended. */
 export interface EndedTask {
@@ -56,6 +71,7 @@ export interface BalancedClient {
 }
 
 export interface IngressTarget {
+  readonly networkId?: string | undefined;
   /** Address of the endpoint, without prefix length. */
   readonly address: string;
   /** Its IPv6 address, if it has one. */
@@ -127,6 +143,8 @@ export interface BalancerReport {
   /** Ports of the routing mesh that every node opens, as `tcp-80`, and their services. */
   readonly published: ReadonlyMap<string, string>;
   readonly blocked: readonly BlockedPort[];
+  /** Virtual IPs, and ports of the mesh as `tcp-80`, whose new connections wait for a task. */
+  readonly waiting: readonly { readonly networkId: string; readonly key: string; readonly service: string }[];
   /** Tables that other programs had changed. */
   readonly repairs: readonly TableRepair[];
 }
@@ -151,6 +169,10 @@ export interface LoadBalancer extends AsyncDisposable {
    * @param entrance its plain address on docker_gwbridge, if there is an entrance.
    */
   retainMeshPorts(entrance: string | undefined): Promise<void>;
+  setServices(list: ServiceList): void;
+  /** Lets connections wait until an attached container listens. */
+  warmUp(containerId: string, task: NewTask): void;
+  listening(containerId: string): Listening;
   /** Starts to balance the container's connections, or updates its settings. It takes effect before this returns. */
   attach(client: BalancedClient): void;
   /** Stops balancing. Call it before the namespace is deleted, because the balancer keeps the namespace alive. */

@@ -4,12 +4,13 @@ import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import { type AttachmentOptions, Attachments } from './attachments.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
+import { ListedNames } from './listed-names.ts';
 import type { NameServer } from './name-server/types.ts';
 import { ReadyNames } from './ready-names.ts';
 import { decodeRecord, encodeRecord, endpointTable, recordGraceMs, recordOf } from './records.ts';
 import { RememberedNames } from './remembered.ts';
 import { StartingNames } from './starting.ts';
-import type { Discovery, PublishedEndpoint, QueryReport, Resolver } from './types.ts';
+import type { Discovery, PublishedEndpoint, QueryReport, Resolver, ServiceList } from './types.ts';
 
 /** A stopping task waits this long for a silent host. */
 const longestStallMs = 5_000;
@@ -35,6 +36,8 @@ class NameService implements Discovery {
   readonly #attachments: Attachments;
   readonly #names: ReadyNames;
   readonly #starting: StartingNames;
+  readonly #listed: ListedNames;
+  #endedTasks: ServiceList['endedTasks'] = new Set();
   /** This host's endpoints by ID. BOUNDED by its containers. */
   readonly #own = new Map<string, { endpoint: PublishedEndpoint; isDisabled: boolean }>();
   /** Endpoint ID → network ID, for the records of other nodes. BOUNDED by the records in gossip. */
@@ -56,6 +59,7 @@ class NameService implements Discovery {
     this.#attachments = new Attachments(options);
     this.#names = new ReadyNames(nameServer);
     this.#starting = new StartingNames(nameServer, logger);
+    this.#listed = new ListedNames(nameServer);
     this.#remembered = namesFile === undefined ? undefined : new RememberedNames(namesFile, logger);
     for (const { endpointId, networkId, value } of this.#remembered?.entries() ?? []) {
       this.#learn(endpointId, networkId, value);
@@ -88,6 +92,12 @@ class NameService implements Discovery {
     this.#forgetOthers();
     this.#starting.leaveCluster();
     this.#gossip = undefined;
+  }
+
+  setServices({ services, endedTasks }: ServiceList): void {
+    this.#listed.set(services);
+    this.#endedTasks = endedTasks;
+    if (endedTasks.size > 0) for (const endpointId of [...this.#foreign.keys()]) this.#forgetIfEnded(endpointId);
   }
 
   attach(resolver: Resolver): Promise<void> {
@@ -206,6 +216,13 @@ class NameService implements Discovery {
       this.#learn(key, networkId, type === 'delete' ? undefined : value);
       this.#forgetReplaced(key);
     }
+    this.#forgetIfEnded(key);
+  }
+
+  /** A record whose owner is present counts more than the manager's word. */
+  #forgetIfEnded(endpointId: string): void {
+    const isOwnerless = this.#unconfirmed.has(endpointId) || this.#names.isLost(endpointId);
+    if (isOwnerless && this.#endedTasks.has(this.#names.taskOf(endpointId))) this.#forget(endpointId);
   }
 
   #learn(endpointId: string, networkId: string, value: Uint8Array | undefined): void {

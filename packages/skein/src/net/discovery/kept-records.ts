@@ -49,7 +49,8 @@ export function lastResort(own: readonly KeptRecord[], others: readonly Endpoint
     const [aliases, taskAliases] = [record.aliases.filter(isFree), record.taskAliases.filter(isFree)];
     const isReplaced = !record.serviceDisabled && serviceClaims(record).some((claim) => taken.has(claim));
     const serviceDisabled = record.serviceDisabled || isReplaced;
-    records.set(endpointId, { ...record, aliases, taskAliases, serviceDisabled });
+    // Nobody would tell the others when a new task begins to listen.
+    records.set(endpointId, { ...record, aliases, taskAliases, serviceDisabled, warmsUp: false });
     if (!isReplaced) continue;
     // A disabled task keeps its connections, but has no names. The members of a database find each other by those.
     const key = createHash('sha256').update(endpointId).digest('hex');

@@ -1,6 +1,7 @@
 /** The endpoints that take traffic, as the daemon has told them to the name server. */
 import { type Fact, factKey, type NameServer } from './name-server/types.ts';
 import { CountedValues, type NamedEndpoint, namesOf } from './names.ts';
+import { taskIdOf } from './records.ts';
 
 type Ready = Extract<Fact, { kind: 'ready' }>;
 
@@ -28,6 +29,11 @@ export class ReadyNames {
 
   isLost(id: string): boolean {
     return this.#known.get(id)?.isLost === true;
+  }
+
+  /** @returns the ID of the endpoint's task. */
+  taskOf(id: string): string {
+    return taskIdOf(this.#known.get(id)?.record.name ?? '');
   }
 
   delete(id: string): void {

@@ -32,6 +32,8 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     virtualIpv6: endpoint.virtualIpv6 ?? '',
     earlyNames: endpoint.hasEarlyNames ?? false,
     servesEarly: endpoint.servesEarly ?? false,
+    warmsUp: endpoint.warmsUp ?? false,
+    openPorts: [...(endpoint.openPorts ?? [])],
   });
 }
 
@@ -48,6 +50,9 @@ function portsOf({ ingressPorts }: PublishedEndpoint) {
     }),
   };
 }
+
+/** @param name of a task: `web.3.ID`. */
+export const taskIdOf = (name: string): string => name.slice(name.lastIndexOf('.') + 1);
 
 export const encodeRecord = (record: EndpointRecord): Uint8Array => toBinary(EndpointRecordSchema, record);
 

@@ -3,6 +3,7 @@ import type { NetworkNamespace } from '@skein/netlink';
 import { answerQuestion, asksForAddress } from './answer.ts';
 import { domainPort, resolverAddress } from './files.ts';
 import type { Forwarder, ForwardResult, Transport, Upstream } from './forwarder.ts';
+import { withListedNames } from './listed-names.ts';
 import { type Query, type Question, recordType, responseCode, responseCodeOf } from './message.ts';
 import type { Names } from './names.ts';
 import { withOwnNames } from './own-names.ts';
@@ -13,6 +14,8 @@ import type { QueryResult, Resolver } from './types.ts';
 /** Shared by all containers of a host. */
 export interface Sources {
   readonly names: Names;
+  /** The names of services, which need no task. */
+  readonly listed: Names;
   /** The namespace from which the host's DNS servers are asked. */
   readonly host: NetworkNamespace;
   readonly forwarder: Forwarder;
@@ -26,14 +29,20 @@ export interface Asker {
 }
 
 export function resolveQuery(
-  { names, host, forwarder, history }: Sources,
+  { names, listed, host, forwarder, history }: Sources,
   asker: Asker,
   query: Query,
   message: Uint8Array,
   transport: Transport,
 ): Outcome | Promise<Outcome> {
   const { containerId, networks, links, own, ndots = 0 } = asker.resolver;
-  const reply = answerQuestion(query.question, withOwnNames(names, own), networks, undefined, links);
+  const reply = answerQuestion(
+    query.question,
+    withListedNames(withOwnNames(names, own), listed),
+    networks,
+    undefined,
+    links,
+  );
   if (reply !== undefined) {
     history.count('own');
     return { type: 'reply', reply };

@@ -3,6 +3,7 @@
  * of the other nodes.
  */
 import type { NetworkDB } from '@skein/gossip';
+import type { ListedService } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { TableRepair } from '../nftables/index.ts';
 import type { SearchedNetwork } from './names.ts';
 
@@ -29,6 +30,14 @@ export interface Resolver {
   readonly search?: readonly string[];
   /** The user's `ndots` option, by default 0. If it is above 0, names without a dot are not forwarded. */
   readonly ndots?: number;
+}
+
+/** What the managers tell every node, because gossip has only the records of running tasks. */
+export interface ServiceList {
+  /** Their names and virtual IPs exist also without a task. An unchanged service is the same object as before. */
+  readonly services: readonly ListedService[];
+  /** IDs of tasks that have ended, although nobody has deleted their records. */
+  readonly endedTasks: ReadonlySet<string>;
 }
 
 /** Where a published port is open. An empty list does not restrict it. */
@@ -83,6 +92,10 @@ export interface PublishedEndpoint {
   readonly hasEarlyNames?: boolean | undefined;
   /** While the task starts, it is the last resort of its virtual IP. */
   readonly servesEarly?: boolean | undefined;
+  /** The task is new and does not listen yet, so it gets no connections. */
+  readonly warmsUp?: boolean | undefined;
+  /** TCP ports at which the task listens. */
+  readonly openPorts?: readonly number[] | undefined;
   /** The network exists only on this host, such as a bridge. Its names are not gossiped. */
   readonly local?: boolean;
 }
@@ -149,6 +162,7 @@ export interface Discovery extends AsyncDisposable {
    */
   joinCluster(gossip: NetworkDB, isResumed?: boolean): void;
   leaveCluster(): void;
+  setServices(list: ServiceList): void;
   /** Starts the DNS server in the namespace, or updates its settings. @throws SkeinError if it cannot be started. */
   attach(resolver: Resolver): Promise<void>;
   /** Stops the DNS server. Call it before the namespace is deleted, because the server keeps the namespace alive. */

@@ -9,7 +9,7 @@ import { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger, parseLink, SkeinError, unlessAborted } from '../../base/index.ts';
 import type { Labels, RuleSet } from '../../base/policy/index.ts';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
-import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
+import type { LoadBalancer, ServiceList, ThisNode } from '../balancer/types.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, PublishedEndpoint, Resolver } from '../discovery/types.ts';
 import type { Egress, EgressTask } from '../egress/index.ts';
@@ -77,6 +77,8 @@ export class ContainerNetwork implements Disposable {
   /** Containers with a DNS server → whether it keeps outside names from them. BOUNDED likewise. */
   readonly #sealed = new Map<string, boolean>();
   readonly #scopeFollower: ScopeFollower;
+  /** IDs of the services for which connections wait. BOUNDED by the services of the swarm. */
+  #awaited: ReadonlySet<string> = new Set();
 
   constructor(options: ContainerNetworkOptions) {
     const { host, balancer, logger, stateDirectory } = options;
@@ -227,9 +229,34 @@ export class ContainerNetwork implements Disposable {
     if (this.#published.has(containerId)) this.publish(containerId);
   }
 
-  /** Lets a task that is not healthy yet be found by its own names. It gets connections only with `servesEarly`. */
-  announce(containerId: string): void {
+  setServices(list: ServiceList): void {
+    const before = this.#awaited;
+    this.#awaited = new Set(list.services.flatMap(({ id, waitMs }) => (waitMs > 0 ? id : [])));
+    this.#options.discovery.setServices(list);
+    this.#options.balancer.setServices(list);
+    const changed = before.symmetricDifference(this.#awaited);
+    for (const id of this.#published) if (changed.has(this.#records.get(id)?.spec.service?.id ?? '')) this.publish(id);
+  }
+
+  /** Keeps connections from a new task until it listens, at most for `waitMs`. Call it before `publish`. */
+  warmUp(containerId: string, waitMs: number, ready: () => void = () => {}): void {
+    const { balancer } = this.#options;
+    const changed = (): void => {
+      if (this.#published.has(containerId)) this.publish(containerId);
+      if (!balancer.listening(containerId).warmsUp) ready();
+    };
+    const serviceName = this.#records.get(containerId)?.spec.service?.name ?? '';
+    balancer.warmUp(containerId, { serviceName, waitMs, changed });
+    changed();
+  }
+
+  /**
+   * Lets a task that is not healthy yet be found by its own names. It gets connections only with `servesEarly`.
+   * @param waitMs how long those wait for a port that is still closed.
+   */
+  announce(containerId: string, waitMs = 0): void {
     const record = this.#records.get(containerId);
+    if (waitMs > 0 && record?.spec.service?.servesEarly) this.warmUp(containerId, waitMs);
     if (record !== undefined) this.#options.discovery.announce(containerId, this.#namedEndpoints(record));
   }
 
@@ -253,9 +280,10 @@ export class ContainerNetwork implements Disposable {
     this.#published.add(containerId);
     const record = this.#records.get(containerId);
     const { discovery, balancer } = this.#options;
+    const listening = this.#awaited.has(record?.spec.service?.id ?? '') ? balancer.listening(containerId) : undefined;
     for (const endpoint of record === undefined ? [] : this.#topology.endpoints(record)) {
       if (record === undefined) continue;
-      const published = publishedEndpoint(record.spec, endpoint, balancer.scopes.node);
+      const published = { ...publishedEndpoint(record.spec, endpoint, balancer.scopes.node), ...listening };
       if (!endpoint.isIngress) {
         discovery.publish(published);
         continue;

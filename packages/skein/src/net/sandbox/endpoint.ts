@@ -60,6 +60,7 @@ export function balancedClient(spec: ContainerNetworkSpec, attached: OverlayCont
     networks,
     filtersPackets: spec.filtersPackets,
     ingress: ingress && {
+      networkId: ingress.network.id,
       address: plainAddress(ingress.address),
       ipv6Address: ingress.ipv6Address && attached.gateway?.ipv6Address && plainAddress(ingress.ipv6Address),
       ports: spec.service?.ingressPorts ?? [],

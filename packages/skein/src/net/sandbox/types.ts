@@ -3,7 +3,7 @@ import type { PortScope, TaskBalancing } from '../discovery/types.ts';
 import type { EndpointRequest, NodeNetworkCreate } from '../local/index.ts';
 import type { OverlayNetwork } from '../overlay/types.ts';
 
-export type { ThisNode } from '../balancer/types.ts';
+export type { ServiceList, ThisNode } from '../balancer/types.ts';
 export type {
   ConfigNetwork,
   EndpointRequest,

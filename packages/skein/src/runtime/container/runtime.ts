@@ -242,8 +242,9 @@ export class Runtime implements ContainerRuntime {
     for (const name of volumesOf(records).get(id) ?? volumes) this.volumes.requireReleased(name);
   }
 
-  async start(id: string): Promise<void> {
+  async start(id: string, { checksEarly = false } = {}): Promise<void> {
     const container = this.#register.get(id);
+    container.checksEarly = checksEarly;
     const { IpcMode = '' } = container.record.hostConfig;
     const donor = IpcMode.slice(joinPrefix.length);
     if (IpcMode.startsWith(joinPrefix) && this.#register.get(donor).record.hostConfig.IpcMode !== 'shareable') {

@@ -300,12 +300,13 @@ export class Session {
     for (let lost = true; lost; ) {
       lost = false;
       let applied: string | undefined;
-      const request = { sessionId: this.#sessionId, wantsPolicy: true, present: worker.present };
+      const request = { sessionId: this.#sessionId, wantsPolicy: true, wantsServices: true, present: worker.present };
       for await (const message of this.#dispatcher.assignments(request, { signal })) {
         const isComplete = message.type === AssignmentsMessage_Type.COMPLETE;
         if (isComplete || message.policy !== undefined) await worker.setPolicy(message.policy);
         // A later session may have begun meanwhile.
         signal.throwIfAborted();
+        if (isComplete || message.services !== undefined) worker.setServices(message.services, isComplete);
         if (isComplete) {
           worker.assign(message.changes);
           this.#hasAssignments = true;

@@ -2,7 +2,12 @@
  * The contract between agent and executor. The agent owns the session with the manager, the assignments and the task
  * state machine. The executor owns containers and networks.
  */
-import type { DataPathReport, PolicyRules, SessionMessage } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type {
+  DataPathReport,
+  PolicyRules,
+  ServiceListChange,
+  SessionMessage,
+} from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Config, Node, Secret, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { EncryptionKey, NodeDescription, PortStatus, WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
 
@@ -41,6 +46,8 @@ export interface ContainerFacts {
   readonly exitCode: number;
   /** The program has done its work, and its service lets it end. */
   readonly finished?: boolean;
+  /** Connections wait for its service, and it has ended before it could take one. */
+  readonly neverReady?: boolean;
 }
 
 export interface TaskLogOptions {
@@ -124,6 +131,8 @@ export interface Executor {
   resume?(): Promise<void>;
   /** Resolves when the rules are in force. undefined: the manager does not know policy. */
   setPolicy?(rules: PolicyRules | undefined): Promise<void>;
+  /** Applies the service list, or a change of it. undefined: the manager has no such list. */
+  setServices?(change: ServiceListChange | undefined, isComplete: boolean): void;
   /** @returns whether the daemon is stopping in order to restart. The agent then tells the manager when it closes. */
   isRestarting?(): boolean;
   /** @returns whether the task's container runs, or has run. */

@@ -6,6 +6,7 @@ import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
   type PolicyRules,
+  type ServiceListChange,
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { type Config, type Secret, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
@@ -86,6 +87,10 @@ export class Worker implements Dependencies {
   /** Applies the policy rules of a message. Its tasks must wait for that. */
   async setPolicy(rules: PolicyRules | undefined): Promise<void> {
     await this.#options.executor.setPolicy?.(rules);
+  }
+
+  setServices(change: ServiceListChange | undefined, isComplete: boolean): void {
+    this.#options.executor.setServices?.(change, isComplete);
   }
 
   /** Applies a COMPLETE message: it lists all assignments, and everything else is removed. Each session begins with one. */

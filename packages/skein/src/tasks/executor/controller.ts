@@ -81,6 +81,7 @@ export interface ControllerContext {
     | 'namesSettled'
     | 'publish'
     | 'setFailing'
+    | 'warmUp'
     | 'setBalancing'
     | 'drain'
     | 'down'
@@ -97,6 +98,8 @@ export interface ControllerContext {
   readonly repeats: RepeatedMessages;
   /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
   readonly admit?: () => void;
+  /** @returns how long connections wait for a task of this service, in milliseconds. */
+  readonly waitMs?: () => number;
   /** Resolves once the host has joined the cluster's gossip. @param options.needsLeader with a leader's keys, not with stored ones. */
   readonly joined: (signal: AbortSignal, options?: { needsLeader: boolean }) => Promise<void>;
 }
@@ -111,6 +114,8 @@ export class ContainerController implements TaskController {
   #isConnected = false;
   /** Whether this daemon has published the running container. */
   #isPublished = false;
+  /** Whether this daemon has started the container, connections wait for it, and it could not take one yet. */
+  #isAwaited = false;
   /** Resolves when the container has started, or never will. */
   readonly #started = Promise.withResolvers<void>();
 
@@ -155,6 +160,7 @@ export class ContainerController implements TaskController {
   async start(signal: AbortSignal): Promise<void> {
     await this.#orShutdown(signal, async () => {
       const state = this.#context.runtime.state(this.containerId);
+      const waitMs = this.#context.waitMs?.() ?? 0;
       // An earlier daemon has started it, and it has ended since. Another start would run a job twice.
       if (state.Status === 'exited') return await this.#untilHealthy(signal);
       if (state.Running) {
@@ -173,13 +179,20 @@ export class ContainerController implements TaskController {
           const [check = 'NONE'] = this.#spec().healthcheck?.test ?? [];
           if (check !== 'NONE') this.#context.network.announce(this.containerId);
           await this.#context.network.namesSettled();
-          await this.#context.runtime.start(this.containerId).catch(throwStartFailure);
+          this.#isAwaited = waitMs > 0;
+          await this.#context.runtime
+            .start(this.containerId, { checksEarly: this.#isAwaited })
+            .catch(throwStartFailure);
           this.#started.resolve();
         });
       }
       if (this.#context.runtime.state(this.containerId).Health?.Status === 'starting')
-        this.#context.network.announce(this.containerId);
+        this.#context.network.announce(this.containerId, this.#isAwaited ? waitMs : 0);
       await this.#untilHealthy(signal);
+      if (this.#isAwaited)
+        this.#context.network.warmUp(this.containerId, waitMs, () => {
+          this.#isAwaited = false;
+        });
       this.#context.network.publish(this.containerId);
       this.#isPublished = true;
       await this.#context.network.namesSettled();
@@ -256,7 +269,9 @@ export class ContainerController implements TaskController {
     const state = this.#context.runtime.state(this.containerId);
     const finished =
       mayFinish(this.#task.serviceAnnotations?.labels) && this.#context.runtime.hasFinished(this.containerId);
-    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, ...(finished && { finished }) };
+    const neverReady = this.#isAwaited && !state.Running;
+    const own = { ...(finished && { finished }), ...(neverReady && { neverReady }) };
+    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, ...own };
   }
 
   portStatus(): Promise<PortStatus | undefined> {

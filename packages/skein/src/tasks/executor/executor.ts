@@ -9,7 +9,7 @@ import {
   requireAllowed,
 } from '../../base/index.ts';
 import { type Plugin, scopePlugin } from '../../base/swarmkit/features.ts';
-import type { PolicyRules } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { PolicyRules, ServiceListChange } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   type EncryptionKey,
@@ -33,6 +33,7 @@ import { containerIdOf } from './names.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
+import type { NodeServiceList } from './service-list.ts';
 import { thisNode } from './task-network.ts';
 import { TaskPulls } from './task-pulls.ts';
 
@@ -73,6 +74,7 @@ export interface ContainerExecutorOptions {
   /** Learns about the attachment tasks of standalone containers. */
   readonly attachments: Attachments;
   readonly policy?: Pick<NodePolicy, 'receive' | 'admit' | 'leave'>;
+  readonly serviceList?: NodeServiceList;
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
   readonly isManager?: () => boolean;
@@ -176,6 +178,10 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     await this.#options.policy?.receive(rules);
   }
 
+  setServices(change: ServiceListChange | undefined, isComplete: boolean): void {
+    this.#options.serviceList?.receive(change, isComplete);
+  }
+
   isRestarting(): boolean {
     return this.#options.isRestarting?.() ?? false;
   }
@@ -184,6 +190,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   async leave(): Promise<void> {
     await this.#options.cluster.leave();
     await this.#options.policy?.leave();
+    this.setServices(undefined, true);
   }
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
@@ -221,6 +228,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       logger: this.#options.logger,
       repeats: this.#repeats,
       admit,
+      waitMs: () => this.#options.serviceList?.waitMsOf(task.serviceId) ?? 0,
       joined: (signal, options) => this.#options.cluster.joined(signal, options),
     });
   }

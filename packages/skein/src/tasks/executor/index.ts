@@ -11,3 +11,4 @@ export { parseGenericResource } from './generic-resources.ts';
 export { adoptVolumes } from './lasting-volumes.ts';
 export { containerIdOf, taskLabel } from './names.ts';
 export { NodePolicy } from './policy.ts';
+export { NodeServiceList } from './service-list.ts';

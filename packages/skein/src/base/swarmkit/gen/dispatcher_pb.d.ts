@@ -6,7 +6,7 @@
 
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
-import type { EncryptionKey, NodeDescription, TaskStatus, Unfitness, VolumeAssignment, WeightedPeer } from "./types_pb.js";
+import type { EncryptionKey, NodeDescription, PortConfig, TaskStatus, Unfitness, VolumeAssignment, WeightedPeer } from "./types_pb.js";
 import type { Config, DataPath, DataPathChange, DataPathChange_Phase, DataPathEnd, Node, Secret, Task } from "./objects_pb.js";
 import type { Duration } from "@bufbuild/protobuf/wkt";
 
@@ -414,6 +414,13 @@ export declare type AssignmentsRequest = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: docker.swarmkit.v1.PresentTasks present = 1001;
    */
   present?: PresentTasks | undefined;
+
+  /**
+   * Skein's own: the node takes the service list.
+   *
+   * @generated from field: bool wants_services = 1002;
+   */
+  wantsServices: boolean;
 };
 
 /**
@@ -480,6 +487,13 @@ export declare type AssignmentsMessage = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: docker.swarmkit.v1.PolicyRules policy = 1000;
    */
   policy?: PolicyRules | undefined;
+
+  /**
+   * Skein's own, for nodes that want it: the whole list in a COMPLETE message, and then its changes.
+   *
+   * @generated from field: docker.swarmkit.v1.ServiceListChange services = 1001;
+   */
+  services?: ServiceListChange | undefined;
 };
 
 /**
@@ -507,6 +521,116 @@ export enum AssignmentsMessage_Type {
  * Describes the enum docker.swarmkit.v1.AssignmentsMessage.Type.
  */
 export declare const AssignmentsMessage_TypeSchema: GenEnum<AssignmentsMessage_Type>;
+
+/**
+ * The service list tells nodes what gossip cannot: which services exist without a task, and which tasks have ended with their host.
+ *
+ * @generated from message docker.swarmkit.v1.ServiceListChange
+ */
+export declare type ServiceListChange = Message<"docker.swarmkit.v1.ServiceListChange"> & {
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.ListedService services = 1;
+   */
+  services: ListedService[];
+
+  /**
+   * @generated from field: repeated string removed_ids = 2;
+   */
+  removedIds: string[];
+
+  /**
+   * Always all of them: the IDs of tasks that have ended, but whose records nobody may have deleted.
+   *
+   * @generated from field: repeated string ended_tasks = 3;
+   */
+  endedTasks: string[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ServiceListChange.
+ * Use `create(ServiceListChangeSchema)` to create a new message.
+ */
+export declare const ServiceListChangeSchema: GenMessage<ServiceListChange>;
+
+/**
+ * @generated from message docker.swarmkit.v1.ListedService
+ */
+export declare type ListedService = Message<"docker.swarmkit.v1.ListedService"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.ListedService.Network networks = 3;
+   */
+  networks: ListedService_Network[];
+
+  /**
+   * How long connections wait for a task. 0 for not at all.
+   *
+   * @generated from field: uint32 wait_ms = 4;
+   */
+  waitMs: number;
+
+  /**
+   * A task runs, or is on its way.
+   *
+   * @generated from field: bool expects_task = 5;
+   */
+  expectsTask: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ListedService.
+ * Use `create(ListedServiceSchema)` to create a new message.
+ */
+export declare const ListedServiceSchema: GenMessage<ListedService>;
+
+/**
+ * @generated from message docker.swarmkit.v1.ListedService.Network
+ */
+export declare type ListedService_Network = Message<"docker.swarmkit.v1.ListedService.Network"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * Plain addresses.
+   *
+   * @generated from field: repeated string virtual_ips = 2;
+   */
+  virtualIps: string[];
+
+  /**
+   * @generated from field: repeated string aliases = 3;
+   */
+  aliases: string[];
+
+  /**
+   * On the ingress network: the published TCP ports.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.PortConfig ports = 4;
+   */
+  ports: PortConfig[];
+
+  /**
+   * @generated from field: bool is_ingress = 5;
+   */
+  isIngress: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ListedService.Network.
+ * Use `create(ListedService_NetworkSchema)` to create a new message.
+ */
+export declare const ListedService_NetworkSchema: GenMessage<ListedService_Network>;
 
 /**
  * The policy labels of the whole swarm.

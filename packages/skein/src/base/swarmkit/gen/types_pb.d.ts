@@ -694,6 +694,13 @@ export declare type ContainerStatus = Message<"docker.swarmkit.v1.ContainerStatu
    * @generated from field: bool finished = 1000;
    */
   finished: boolean;
+
+  /**
+   * Skein's own, for a service whose connections wait: the task has ended before it could take one.
+   *
+   * @generated from field: bool never_ready = 1001;
+   */
+  neverReady: boolean;
 };
 
 /**

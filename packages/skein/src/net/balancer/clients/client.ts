@@ -1,26 +1,28 @@
 /** A container of this host: the rules that balance its connections, and its part in the routing mesh. */
 
 import { isIPv6 } from 'node:net';
-import { NftablesError, Prefix } from '@skein/netlink';
+import { NftablesError, Prefix, type Segment, sendSegments } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
 import type { TableWatch } from '../../nftables/index.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { Report } from '../problems.ts';
 import type { TaskPrograms } from '../programs/task-programs.ts';
-import { type Backends, portKey, type ServiceKey, type ServiceTable } from '../services/service-table.ts';
+import type { ClusterServices } from '../services/cluster-services.ts';
+import { type Backends, portKey, type ServiceKey } from '../services/service-table.ts';
 import { Steering } from '../services/steering.ts';
 import { BalancedNamespace } from '../tables/balanced-namespace.ts';
 import type { DispatchTable } from '../tables/dispatch.ts';
-import { forgetDatagrams } from '../tables/flows.ts';
+import { forgetDatagrams, forgetWaiting, translatedTo } from '../tables/flows.ts';
 import { type AddressFamily, roundRobinOffset } from '../tables/rules.ts';
 import { clientTable, ingressTable, ipv6ClientTable } from '../tables/tables.ts';
 import type { BalancedClient, HostScopes, IngressTarget } from '../types.ts';
+import { connectionsTo, endConnections, endsKey, plain, sparePorts } from './connections.ts';
 import { ipv6Listeners, udpPortsAt } from './listeners.ts';
 import { ReturnPath, routeBySource } from './return-path.ts';
 
 /** Shared by all clients of a host. */
 export interface ClientContext {
-  readonly services: Pick<ServiceTable, 'virtualServices' | 'steered'>;
+  readonly services: Pick<ClusterServices, 'virtualServices' | 'waiting' | 'table'>;
   readonly scopes: Pick<HostScopes, 'node'>;
   readonly connectTime: ConnectTime;
   readonly taskPrograms: TaskPrograms;
@@ -126,7 +128,7 @@ export class Client implements Disposable {
     const { services, scopes, connectTime, tables, report } = this.#context;
     const { spec, kernel } = this;
     const { containerId } = spec;
-    const networks = spec.networks.map(({ id }) => [services.virtualServices(id), services.steered(id)] as const);
+    const networks = spec.networks.map(({ id }) => [services.virtualServices(id), services.table.steered(id)] as const);
     const found = this.#steering.steer(networks, scopes.node);
     const isAtSocket = connectTime.apply(kernel.namespace, found, roundRobinOffset(containerId));
     this.#translatesServices ||= !isAtSocket || this.#needsTranslation();
@@ -143,6 +145,37 @@ export class Client implements Disposable {
       else if (ingress !== undefined) this.#writeIngress(ingress);
     } catch (error) {
       report(`cannot balance the connections of container ${containerId}`, error);
+    }
+  }
+
+  /**
+   * Prepares the connections that have waited at these virtual IPs. No program has chosen a task for them, so they need a table.
+   * @returns a function that repeats the SYNs of those that still wait.
+   */
+  resume(virtualIps: Pick<ReadonlySet<string>, 'has'>, requests: readonly Segment[]): () => void {
+    const { namespace } = this.kernel;
+    const { services, logger } = this.#context;
+    if (this.#hasTables) forgetWaiting(namespace, virtualIps, logger);
+    const own = connectionsTo(namespace, virtualIps);
+    const keys = new Set(own.map(endsKey));
+    const waiting = requests.filter((request) => keys.has(endsKey(request)));
+    const hasTask = (address: string) =>
+      this.#spec.networks.some(({ id }) => services.virtualServices(id).get(address)?.length);
+    if (!this.#translatesServices && own.some(({ destination }) => hasTask(plain(destination)))) {
+      this.#translatesServices = true;
+      this.program();
+    }
+    return () => sendSegments(namespace, waiting);
+  }
+
+  /** Ends the connections with tasks that have died with their host, also those that use no virtual IP. Errors are reported. */
+  endConnections(dead: ReadonlySet<string>): void {
+    if (dead.size === 0) return;
+    const { namespace } = this.kernel;
+    try {
+      endConnections(namespace, dead, this.#hasTables ? translatedTo(namespace, dead) : []);
+    } catch (error) {
+      this.#context.report('cannot end connections to tasks that are gone', error);
     }
   }
 
@@ -235,11 +268,20 @@ export class Client implements Disposable {
     const ofFamily = (isWanted: (address: string) => boolean) =>
       new Map([...services].filter(([address]) => isWanted(address)));
     const ofIpv4 = ofFamily((address) => !isIPv6(address));
-    const untracked = isAtSocket && !spec.filtersPackets ? subnetsOf(spec, 'ip') : [];
+    const { services: cluster, connectTime } = this.#context;
+    const waiting = new Map(spec.networks.flatMap(({ id }) => [...cluster.waiting(id, 'addresses')]));
+    const mayUntrack = isAtSocket && !spec.filtersPackets;
+    // With the whole host at the socket, only connections that have waited are translated, so few ports are enough.
+    const needsPorts = mayUntrack && connectTime.hasWholeHost;
+    const sourcePorts = needsPorts ? sparePorts(kernel.namespace) : undefined;
+    const untracked = mayUntrack && (sourcePorts || !needsPorts) ? subnetsOf(spec, 'ip') : [];
     const ipv4Ingress = this.#hasPrograms ? undefined : ingress;
-    this.#applyTable((subnets) => clientTable(spec.containerId, ofIpv4, ipv4Ingress, subnets), untracked);
+    this.#applyTable(
+      (subnets) => clientTable(spec.containerId, ofIpv4, ipv4Ingress, subnets, { waiting, sourcePorts }),
+      untracked,
+    );
     kernel.setIpv6(hasIpv6(spec));
-    if (hasIpv6(spec)) kernel.apply(ipv6ClientTable(spec.containerId, ofFamily(isIPv6), ingress));
+    if (hasIpv6(spec)) kernel.apply(ipv6ClientTable(spec.containerId, ofFamily(isIPv6), ingress, waiting));
   }
 
   #writeIngress(ingress: IngressTarget): void {

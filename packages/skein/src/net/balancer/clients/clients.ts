@@ -3,18 +3,25 @@ import { existsSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { NetworkNamespace } from '@skein/netlink';
 import type { ClusterServices } from '../services/cluster-services.ts';
-import { isVirtualIp } from '../tables/tables.ts';
-import type { BalancedClient, WrongBalance } from '../types.ts';
+import { isVirtualIp } from '../services/service-table.ts';
+import type { BalancedClient, Listening, NewTask, WrongBalance } from '../types.ts';
+import { WaitingRoom } from '../waiting/waiting-room.ts';
+import { WarmUps } from '../waiting/warm-ups.ts';
 import { Client, type ClientContext } from './client.ts';
-import { VirtualAddresses } from './virtual-addresses.ts';
+import { openPorts } from './listeners.ts';
+import { networkPath, VirtualAddresses } from './virtual-addresses.ts';
 
 /** Exists in every network namespace once the kernel has SCTP. */
 const sctpDirectory = '/proc/net/sctp';
 export const isSctpLoaded = (): boolean => existsSync(sctpDirectory);
 
+type TasksByNetwork = ReadonlyMap<string, ReadonlySet<string>>;
+
 export interface ClientsOptions {
   readonly context: ClientContext;
   readonly services: ClusterServices;
+  /** Asks for a call of `program` with this network. */
+  readonly schedule: (networkId: string) => void;
 }
 
 export class Clients implements Disposable {
@@ -23,8 +30,14 @@ export class Clients implements Disposable {
   readonly #addresses = new VirtualAddresses();
   /** By container ID. BOUNDED by the containers of this host. */
   readonly #clients = new Map<string, Client>();
+  /** By network ID. BOUNDED by the networks of this host. */
+  readonly #rooms = new Map<string, WaitingRoom>();
+  readonly #warmUps: WarmUps;
+  readonly #schedule: ClientsOptions['schedule'];
 
-  constructor({ context, services }: ClientsOptions) {
+  constructor({ context, services, schedule }: ClientsOptions) {
+    this.#schedule = schedule;
+    this.#warmUps = new WarmUps(context.report);
     this.#context = context;
     this.#services = services;
   }
@@ -52,6 +65,7 @@ export class Clients implements Disposable {
   detach(containerId: string): void {
     const client = this.#clients.get(containerId);
     this.#clients.delete(containerId);
+    this.#warmUps.forget(containerId);
     client?.forget();
     this.#forgetNetworks();
   }
@@ -65,6 +79,36 @@ export class Clients implements Disposable {
     if (client?.spec.ingress?.ipv6Address === undefined) return false;
     client.findListeners();
     return client.takesIpv6;
+  }
+
+  warmUp(containerId: string, { serviceName, waitMs, changed }: NewTask): void {
+    const client = this.#clients.get(containerId);
+    if (client === undefined) return;
+    const { networks, filtersPackets, ingress } = client.spec;
+    const othersPorts = () =>
+      this.#services.table
+        .present(networks[0]?.id ?? ingress?.networkId ?? '')
+        .filter((task) => task.serviceName === serviceName && !task.isDisabled && !task.warmsUp)
+        .flatMap(({ openPorts: ports }) => (ports ? [ports] : []));
+    const { namespace } = client.kernel;
+    this.#warmUps.begin(containerId, { namespace, waitMs, isRouter: filtersPackets === true, othersPorts, changed });
+  }
+
+  listening(containerId: string): Listening {
+    const known = this.#warmUps.listening(containerId);
+    const client = this.#clients.get(containerId);
+    try {
+      if (known || !client) return known ?? { warmsUp: false, openPorts: [] };
+      return { warmsUp: false, openPorts: openPorts(client.kernel.namespace).tcp };
+    } catch (error) {
+      this.#context.report(`cannot find out at which addresses container ${containerId} listens`, error);
+      return { warmsUp: false, openPorts: [] };
+    }
+  }
+
+  /** @returns the virtual IPs whose new connections wait, by network ID. */
+  waiting(): [networkId: string, virtualIps: string[]][] {
+    return [...this.#rooms].map(([networkId, room]) => [networkId, [...room.held.keys()]]);
   }
 
   /** Balances SCTP in all containers once a program on this host uses it. */
@@ -82,10 +126,12 @@ export class Clients implements Disposable {
   /**
    * Updates the containers on these networks, with pauses in between for the rest of the process.
    * @param gone network ID → addresses of tasks that are gone; their flows are ended.
+   * @param dead the same for those that have died with their host.
    * @param isClosed stops the work.
    * @returns how long the process was busy, in milliseconds.
    */
-  async program(gone: ReadonlyMap<string, ReadonlySet<string>>, isClosed: () => boolean): Promise<number> {
+  async program(gone: TasksByNetwork, dead: TasksByNetwork, isClosed: () => boolean): Promise<number> {
+    const waitedBefore = new Map([...gone.keys()].map((id) => [id, this.#rooms.get(id)?.hold() ?? new Map()]));
     for (const id of gone.keys()) {
       const member = [...this.#clients.values()].find(({ spec }) => spec.networks.some((network) => network.id === id));
       if (member !== undefined) this.#applyAddresses(id, member);
@@ -96,7 +142,10 @@ export class Clients implements Disposable {
       const own = client.spec.networks.map(({ id }) => id).filter((id) => gone.has(id));
       if (own.length === 0 || this.#clients.get(client.spec.containerId) !== client) continue;
       const begin = performance.now();
+      // Records may have changed during the last pause.
+      for (const { id } of client.spec.networks) this.#rooms.get(id)?.hold();
       client.program();
+      client.endConnections(new Set(own.flatMap((id) => [...(dead.get(id) ?? [])])));
       const addresses = new Set(own.flatMap((id) => [...(gone.get(id) ?? [])]));
       if (client.hasTables) client.kernel.forgetFlows(addresses, this.#context.logger);
       goneOf.set(client.kernel.namespace, addresses);
@@ -106,6 +155,7 @@ export class Clients implements Disposable {
     }
     const count = this.#context.connectTime.end(goneOf);
     if (count > 0) this.#context.logger.debug({ count }, 'ended connections to tasks that are gone');
+    for (const [networkId, waited] of waitedBefore) this.#release(networkId, waited);
     return busyMs;
   }
 
@@ -124,19 +174,57 @@ export class Clients implements Disposable {
 
   /** The rules stay. */
   [Symbol.dispose](): void {
+    this.#warmUps[Symbol.dispose]();
+    for (const room of this.#rooms.values()) room[Symbol.dispose]();
     for (const client of this.#clients.values()) client[Symbol.dispose]();
+  }
+
+  #release(networkId: string, waitedBefore: ReadonlyMap<string, number>): void {
+    const room = this.#rooms.get(networkId);
+    room?.release(waitedBefore, (requests) => {
+      const members = [...this.#clients.values()].filter(({ spec }) =>
+        spec.networks.some(({ id }) => id === networkId),
+      );
+      const sends = members.map((client) => client.resume(room.held, requests));
+      return () => {
+        for (const send of sends) send();
+      };
+    });
+  }
+
+  #openRoom(networkId: string, { spec }: Client): void {
+    const room =
+      this.#rooms.get(networkId) ??
+      new WaitingRoom({
+        kind: 'addresses',
+        path: networkPath(networkId, spec.networkNamespace),
+        wanted: () => this.#services.waiting(networkId, 'addresses'),
+        isOver: () => this.#schedule(networkId),
+        report: this.#context.report,
+      });
+    this.#rooms.set(networkId, room);
+    room.hold();
   }
 
   /** After a change of the container's networks. */
   #applyNetworks(client: Client): void {
     this.#forgetNetworks();
-    for (const { id } of client.spec.networks) this.#applyAddresses(id, client);
+    for (const { id } of client.spec.networks) {
+      this.#openRoom(id, client);
+      this.#applyAddresses(id, client);
+    }
   }
 
   /** Forgets the networks that have left this host with their last container. */
   #forgetNetworks(): void {
     const present = [...this.#clients.values()].flatMap(({ spec }) => spec.networks.map(({ id }) => id));
     this.#addresses.retain(new Set(present));
+    for (const [id, room] of this.#rooms) {
+      if (present.includes(id)) continue;
+      room[Symbol.dispose]();
+      this.#rooms.delete(id);
+      this.#services.forgetWaits(id);
+    }
   }
 
   /** @param member a container on the network. */

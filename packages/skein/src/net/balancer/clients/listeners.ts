@@ -43,6 +43,27 @@ function tcpPortsOfIpv6(namespace: NetworkNamespace): number[] | undefined {
   return listeners?.filter(({ address }) => address === '::').map(({ port }) => port);
 }
 
+export interface OpenPorts {
+  /** The lowest of its TCP ports, without those that the kernel chooses: they differ from task to task. */
+  readonly tcp: readonly number[];
+  /** Whether it has a server of any protocol. */
+  readonly hasAny: boolean;
+}
+
+const [mostOpenPorts, firstEphemeralPort] = [16, 32_768];
+
+/** @returns what other containers can reach. */
+export function openPorts(namespace: NetworkNamespace): OpenPorts {
+  const portsOf = (protocol: 'tcp' | 'udp'): number[] =>
+    listListeners(namespace, protocol, maximumSockets)
+      .filter(({ address }) => !/^(::1$|(::ffff:)?127\.)/.test(address))
+      .map(({ port }) => port);
+  const tcp = portsOf('tcp');
+  const hasSctp = (): boolean => namespace.run(() => [...linesOf('/proc/thread-self/net/sctp/eps').take(1)].length > 0);
+  const fixed = [...new Set(tcp)].filter((port) => port < firstEphemeralPort).sort((a, b) => a - b);
+  return { tcp: fixed.slice(0, mostOpenPorts), hasAny: tcp.length > 0 || portsOf('udp').length > 0 || hasSctp() };
+}
+
 /** @returns the ports where a UDP server in the namespace is bound to exactly this IPv4 address. */
 export function udpPortsAt(namespace: NetworkNamespace, address: string): Set<number> {
   const bytes = Buffer.from(address.split('.').map(Number));
@@ -65,7 +86,7 @@ function listeningPorts(protocol: 'tcp' | 'udp', file: string, wanted: string): 
 
 /** Yields the lines after the heading, and reads the file only as far as needed. */
 function* linesOf(path: string): Generator<string> {
-  // ENOENT: the kernel has no IPv6.
+  // ENOENT: the kernel has no IPv6, or no SCTP.
   const file = ignoring(['ENOENT'], () => openSync(path, 'r'));
   if (file === undefined) return;
   try {

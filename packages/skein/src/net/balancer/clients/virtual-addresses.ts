@@ -27,16 +27,20 @@ const forwarding: Readonly<Record<Family, string>> = {
   ipv6: 'net.ipv6.conf.all.forwarding',
 };
 
+/** @returns the nsfs file of a network. @param beside that of one of its containers, which is in the same folder. */
+export const networkPath = (networkId: string, beside: string): string =>
+  join(dirname(beside), networkNamespaceName(networkId));
+
 export class VirtualAddresses {
   /** Network ID → what its bridge has. BOUNDED by the networks of this host. */
   readonly #written = new Map<string, { readonly inode: bigint; readonly virtualIps: string }>();
 
   /**
    * Adds and removes addresses. Does nothing if the network is not on this host.
-   * @param beside the namespace of one of the network's containers, whose folder also has that of the network.
+   * @param beside as for `networkPath`.
    */
   apply(networkId: string, beside: string, virtualIps: readonly string[]): void {
-    const path = join(dirname(beside), networkNamespaceName(networkId));
+    const path = networkPath(networkId, beside);
     const inode = inodeOf(path);
     if (inode === undefined) {
       this.#written.delete(networkId);

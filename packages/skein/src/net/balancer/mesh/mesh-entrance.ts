@@ -1,5 +1,15 @@
 /** This node's entrance to the routing mesh: its rules, and the ports of the host that lead to it. */
-import { type Family, familyOf, writeSysctl } from '@skein/netlink';
+import {
+  challengeOf,
+  type Family,
+  familyOf,
+  type NetworkNamespace,
+  RouteSocket,
+  sendFrames,
+  sendSegments,
+  type TcpEnds,
+  writeSysctl,
+} from '@skein/netlink';
 import type { FlowCache } from '../../flow-cache/index.ts';
 import type { TableWatch } from '../../nftables/index.ts';
 import { parseRangeKey, portsIn } from '../ports/port-ranges.ts';
@@ -11,8 +21,10 @@ import { type Backends, portKey, type ServiceKey } from '../services/service-tab
 import { Steering } from '../services/steering.ts';
 import { BalancedNamespace } from '../tables/balanced-namespace.ts';
 import { withHiddenRouters } from '../tables/entrance-mark.ts';
+import { translatedTo } from '../tables/flows.ts';
 import { entranceTable, parsePortKey } from '../tables/tables.ts';
 import type { HostScopes, IngressEntrance } from '../types.ts';
+import { type Request, type Waiting, WaitingRoom } from '../waiting/waiting-room.ts';
 import type { Ipv6Mesh, MeshPorts } from './mesh-ports.ts';
 
 /** The entrance forwards packets from the host to the ingress network. */
@@ -26,11 +38,25 @@ export interface MeshEntranceOptions extends ProgramOptions {
   readonly scopes: HostScopes;
   readonly tables: TableWatch;
   readonly report: Report;
+  readonly host: NetworkNamespace;
+  /** Asks for a call of `program` with this network. */
+  readonly schedule: (networkId: string) => void;
 }
+
+interface Open {
+  spec: IngressEntrance;
+  readonly kernel: BalancedNamespace;
+  readonly programs: EntrancePrograms;
+  readonly room: WaitingRoom;
+}
+
+type TasksByNetwork = ReadonlyMap<string, ReadonlySet<string>>;
 
 export class MeshEntrance implements Disposable {
   readonly #options: MeshEntranceOptions;
-  #open: { spec: IngressEntrance; readonly kernel: BalancedNamespace; readonly programs: EntrancePrograms } | undefined;
+  #open: Open | undefined;
+  /** The ports whose IPv6 clients reach the entrance, and no relay. */
+  #ipv6Ports: ReadonlySet<ServiceKey> = new Set();
   #steering = steeringOf(new Map());
   #cached: IngressEntrance | undefined;
 
@@ -47,23 +73,62 @@ export class MeshEntrance implements Disposable {
     this.#apply();
   }
 
-  /** Updates the entrance if it is on one of these networks. @param gone as for `Clients.program`. */
-  program(gone: ReadonlyMap<string, ReadonlySet<string>>): void {
+  /** Updates the entrance if it is on one of these networks. The parameters are those of `Clients.program`. */
+  program(gone: TasksByNetwork, dead: TasksByNetwork): void {
     const addresses = this.#open && gone.get(this.#open.spec.networkId);
-    if (addresses === undefined) return;
+    if (this.#open === undefined || addresses === undefined) return;
+    const { spec, kernel, programs } = this.#open;
     this.#apply();
-    this.#open?.kernel.forgetFlows(addresses, this.#options.logger);
+    const hanging = this.#connectionsTo(this.#open, dead.get(spec.networkId) ?? new Set());
+    kernel.forgetFlows(addresses, this.#options.logger);
     try {
-      this.#open?.programs.forgetFlows(addresses);
+      programs.forgetFlows(addresses);
+      // Nobody here knows a sequence number for a reset. The client's answer has one, and is reset like any stray packet.
+      sendSegments(kernel.namespace, hanging.map(reversed).map(challengeOf));
     } catch (error) {
       this.#options.report('cannot end the connections to tasks that are gone', error);
     }
   }
 
+  /** @returns the ports whose new connections wait, with the ID of the ingress network. */
+  waiting(): [networkId: string, ports: ServiceKey[]][] {
+    return this.#open ? [[this.#open.spec.networkId, [...this.#open.room.held.keys()]]] : [];
+  }
+
   /** The rules stay. */
   [Symbol.dispose](): void {
+    this.#open?.room[Symbol.dispose]();
     this.#open?.programs[Symbol.dispose]();
     this.#open?.kernel[Symbol.dispose]();
+  }
+
+  #connectionsTo({ kernel, programs }: Open, dead: ReadonlySet<string>): TcpEnds[] {
+    try {
+      return dead.size === 0 ? [] : [...translatedTo(kernel.namespace, dead), ...programs.connectionsTo(dead)];
+    } catch (error) {
+      this.#options.report('cannot list the connections to tasks that are gone', error);
+      return [];
+    }
+  }
+
+  #openRoom({ networkId, networkNamespace: path }: IngressEntrance): WaitingRoom {
+    const { services, schedule, report } = this.#options;
+    services.forgetWaits(networkId);
+    const wanted = () => services.waiting(networkId, 'ports');
+    return new WaitingRoom({ kind: 'ports', path, wanted, isOver: () => schedule(networkId), report });
+  }
+
+  /** The host's firewall has already passed and translated these packets. So they start at its end of the entrance's link. */
+  #repeat({ spec, kernel }: Open, requests: readonly Request[]): void {
+    using route = RouteSocket.open(kernel.namespace);
+    const outside = route.addresses.list({ family: 'ipv4' }).find(({ address }) => address === spec.gatewayAddress);
+    const port = outside && route.links.get(outside.index)?.parentIndex;
+    if (port === undefined) throw new Error(`the entrance has no link with ${spec.gatewayAddress}`);
+    sendFrames(
+      this.#options.host,
+      port,
+      requests.map(({ header, packet }) => Buffer.concat([header, packet])),
+    );
   }
 
   #replace(spec: IngressEntrance | undefined): void {
@@ -71,8 +136,15 @@ export class MeshEntrance implements Disposable {
     const before = this.#open;
     // If the new namespace cannot be opened, the old entrance stays.
     const kernel = spec && BalancedNamespace.open(spec.networkNamespace);
-    this.#open = spec && kernel && { spec, kernel, programs: new EntrancePrograms(kernel.namespace, this.#options) };
+    this.#open = spec &&
+      kernel && {
+        spec,
+        kernel,
+        programs: new EntrancePrograms(kernel.namespace, this.#options),
+        room: this.#openRoom(spec),
+      };
     if (before !== undefined) tables.release(before.kernel);
+    before?.room[Symbol.dispose]();
     before?.programs[Symbol.dispose]();
     before?.kernel[Symbol.dispose]();
     if (spec === undefined || this.#open === undefined) return;
@@ -83,23 +155,25 @@ export class MeshEntrance implements Disposable {
 
   #apply(): void {
     const { services, meshPorts, report } = this.#options;
-    const spec = this.#open?.spec;
+    const open = this.#open;
+    const spec = open?.spec;
+    const waiting: Waiting = open?.room.hold() ?? new Map();
     const ports: Backends = spec ? services.table.publishedPorts(spec.networkId) : new Map();
-    const scopes = spec ? services.table.scopes(spec.networkId) : new Map();
+    const { names, scopes } = services.publications(spec?.networkId ?? '');
     try {
       this.#applyTables(ports, scopes);
     } catch (error) {
       report('cannot program the entrance of the routing mesh', error);
     }
+    open?.room.release(waiting, (requests) => () => this.#repeat(open, requests));
     this.#cacheFlows(ports);
-    const ipv6: Ipv6Mesh | undefined = spec?.ipv6 && {
-      address: spec.ipv6.gatewayAddress,
-      ports: portsWithIpv6(ports),
-    };
+    // The next task probably listens as the last one did. A relay would hide the addresses of the clients that wait for it.
+    this.#ipv6Ports = portsWithIpv6(ports).union(this.#ipv6Ports.intersection(waiting));
+    const ipv6: Ipv6Mesh | undefined = spec?.ipv6 && { address: spec.ipv6.gatewayAddress, ports: this.#ipv6Ports };
     const mesh = spec && {
       address: spec.gatewayAddress,
       ingressSubnet: spec.ingressSubnet,
-      ports: services.table.publishers(spec.networkId),
+      ports: names,
       scopes,
       ended: services.ended.ports,
       ipv6,
@@ -134,6 +208,13 @@ export class MeshEntrance implements Disposable {
     kernel.apply(entranceTable(spec, steered('ipv6'), returning, spec.ipv6, scoped));
   }
 }
+
+const reversed = ({ source, sourcePort, destination, destinationPort }: TcpEnds): TcpEnds => ({
+  source: destination,
+  sourcePort: destinationPort,
+  destination: source,
+  destinationPort: sourcePort,
+});
 
 /** @param inherited by port or range of ports. */
 function steeringOf(inherited: Backends): Record<Family, Steering> {

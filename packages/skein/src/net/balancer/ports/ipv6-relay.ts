@@ -14,7 +14,8 @@ import { FairSlots, type Release } from '../../../base/index.ts';
  * fairly, so a flood on one port does not close the others.
  */
 const maximumClients = 4096;
-const connectTimeoutMs = 10_000;
+/** As long as the kernel tries, because the connection may wait for a task. */
+const connectTimeoutMs = 130_000;
 /** Idle time before the first TCP keepalive probe (Go's net.ListenConfig, which Docker's proxy uses). */
 const keepAliveMs = 15_000;
 /** Silence that ends a UDP conversation. Same as nf_conntrack_udp_timeout_stream. */

@@ -1,13 +1,20 @@
 /** Runs entrance.bpf.c on the links of the mesh's entrance. Its nft table has the same tasks, and takes what the programs leave. */
 import { fileURLToPath } from 'node:url';
-import { type LinkTarget, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { type LinkTarget, type NetworkNamespace, RouteSocket, type TcpEnds } from '@skein/netlink';
 import { noteBpfRefusal } from '../../../base/index.ts';
 import { attachedProgram, MeshLease } from '../../programs/index.ts';
 import type { Backends, ReturningTasks } from '../services/service-table.ts';
 import type { IngressEntrance } from '../types.ts';
 import { LoadedPrograms, type ProgramOptions } from './loaded-programs.ts';
 import { PortLists, portsForPrograms } from './port-lists.ts';
-import { addressBytes, type EntranceLink, entranceValue, onlyKey, timeBytes } from './records.ts';
+import {
+  addressBytes,
+  decodeEntranceConnection,
+  type EntranceLink,
+  entranceValue,
+  onlyKey,
+  timeBytes,
+} from './records.ts';
 
 const objectPath = fileURLToPath(new URL('./entrance.bpf.o', import.meta.url));
 /** A daemon finds the programs of an earlier one by these names. */
@@ -43,6 +50,14 @@ export class EntrancePrograms implements Disposable {
       this.#lease.end();
       throw error;
     }
+  }
+
+  /** @returns the connections that the programs lead to these tasks. */
+  connectionsTo(addresses: ReadonlySet<string>): TcpEnds[] {
+    const entries = this.#loaded?.programs.map('connections').entries() ?? [];
+    return entries
+      .map(([key, value]) => decodeEntranceConnection(key, value))
+      .filter(({ task }) => addresses.has(task));
   }
 
   /** Ends the connections to these tasks. Their next packets reach another task, which resets them. */

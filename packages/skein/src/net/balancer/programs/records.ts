@@ -1,5 +1,5 @@
 /** The entries of the programs' maps, as entrance.bpf.c, task.bpf.c and connections.h declare them. */
-import type { Prefix } from '@skein/netlink';
+import { formatAddress, type Prefix, type TcpEnds } from '@skein/netlink';
 import { Bytes } from '../../programs/index.ts';
 import type { IngressPort } from '../types.ts';
 
@@ -58,5 +58,17 @@ export function decodeConnection(value: Uint8Array): { seenNs: bigint; hasSlot: 
     seenNs: bytes.readBigUInt64LE(8),
     hasSlot: bytes.readUInt32LE(16) !== 0,
     isHalfClosed: ((bytes.readUInt8(20) | bytes.readUInt8(21)) & hasFinished) !== 0,
+  };
+}
+
+/** An entry of the entrance's `connections`, as its client sees it, and its task. */
+export function decodeEntranceConnection(key: Uint8Array, value: Uint8Array): TcpEnds & { readonly task: string } {
+  const ports = Buffer.from(key.subarray(8, 12));
+  return {
+    source: formatAddress(key.subarray(0, 4)),
+    destination: formatAddress(key.subarray(4, 8)),
+    sourcePort: ports.readUInt16BE(0),
+    destinationPort: ports.readUInt16BE(2),
+    task: formatAddress(value.subarray(28, 32)),
   };
 }

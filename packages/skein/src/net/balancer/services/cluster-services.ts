@@ -1,18 +1,27 @@
 /**
- * The services of the cluster as this host knows them: from gossip, and after a restart from an earlier daemon's rules.
+ * The services of the cluster as this host knows them: from gossip and the managers' list, and after a restart from an earlier daemon's rules.
  */
 import type { NetworkDB } from '@skein/gossip';
+import { taskIdOf } from '../../discovery/records.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { BalancedNamespace } from '../tables/balanced-namespace.ts';
-import type { EndedTask } from '../types.ts';
+import type { EndedTask, PortScope, ServiceList } from '../types.ts';
 import { EndedTasks } from './ended-tasks.ts';
 import { ServiceFeed } from './service-feed.ts';
-import { type Backends, ServiceTable } from './service-table.ts';
+import { type Backends, isVirtualIp, type ServiceKey, ServiceTable } from './service-table.ts';
+import { Waits } from './waits.ts';
 
 export class ClusterServices implements Disposable {
   readonly table = new ServiceTable();
   readonly ended = new EndedTasks();
   readonly #feed: ServiceFeed;
+  readonly #changed: (networkId: string) => void;
+  readonly #waits = new Waits();
+  #endedTasks: ServiceList['endedTasks'] = new Set();
+  /** Network ID → addresses of tasks that have ended with their host. BOUNDED like `#known`. */
+  readonly #dead = new Map<string, string[]>();
+  /** Results of `virtualServices`, by those of the table. */
+  #merged = new WeakMap<Backends, Backends>();
   readonly #graceMs: number;
   /** When rules of an earlier daemon expire. Records can confirm them only once the host is in the gossip. */
   #adoptedUntil = Number.POSITIVE_INFINITY;
@@ -30,11 +39,13 @@ export class ClusterServices implements Disposable {
    */
   constructor(graceMs: number, changed: (networkId: string) => void) {
     this.#graceMs = graceMs;
+    this.#changed = changed;
     this.#feed = new ServiceFeed({
       services: this.table,
       lostGraceMs: graceMs,
       noteTask: (networkId, address) => this.#noteTask(networkId, address),
       noteEnd: (task) => this.#noteEnd(task),
+      noteLoss: () => this.#deleteEnded(),
       changed,
     });
   }
@@ -58,6 +69,62 @@ export class ClusterServices implements Disposable {
   leaveCluster(): void {
     this.#limitAdoption();
     this.#feed.lose();
+  }
+
+  setServices({ services, endedTasks }: ServiceList): void {
+    this.#merged = new WeakMap();
+    for (const networkId of this.#waits.setServices(services)) this.#changed(networkId);
+    this.#endedTasks = endedTasks;
+    this.#deleteEnded();
+  }
+
+  /** @returns virtual IP → tasks for new flows. A listed service has its virtual IP also before its first task. */
+  virtualServices(networkId: string): Backends {
+    const inGossip = this.table.virtualServices(networkId);
+    const known = this.#merged.get(inGossip);
+    if (known !== undefined) return known;
+    // The list may be older than gossip, and a task may have got the address of a removed service.
+    const isMissing = (address: string): boolean => !inGossip.has(address) && !this.table.hasPeer(networkId, address);
+    const missing = [...this.#waits.listings(networkId).keys()].filter((key) => isVirtualIp(key) && isMissing(key));
+    const merged = new Map([...inGossip, ...missing.map((address): [string, readonly string[]] => [address, []])]);
+    this.#merged.set(inGossip, merged);
+    return merged;
+  }
+
+  /** @returns the names of the services by their ports in the mesh, and the scopes. A port stays open while its clients wait. */
+  publications(networkId: string): { names: Map<ServiceKey, string>; scopes: Map<ServiceKey, PortScope[]> } {
+    const [names, scopes] = [this.table.publishers(networkId), this.table.scopes(networkId)];
+    const waiting = this.waiting(networkId, 'ports');
+    for (const [key, { service, scope }] of this.#waits.listings(networkId)) {
+      if (names.has(key) || !waiting.has(key)) continue;
+      names.set(key, service.name);
+      if (scope) scopes.set(key, [scope]);
+    }
+    return { names, scopes };
+  }
+
+  /** @returns the virtual IPs or the ports of the mesh whose new connections wait, and until when by `performance.now()`. */
+  waiting(networkId: string, kind: 'addresses' | 'ports'): Map<ServiceKey, number> {
+    const tasks = kind === 'ports' ? this.table.publishedPorts(networkId) : this.virtualServices(networkId);
+    const waiting = this.#waits.waiting(networkId, tasks, performance.now());
+    return kind === 'ports' ? waiting : new Map([...waiting].filter(([address]) => tasks.has(address)));
+  }
+
+  /** @returns the name of the listed service with this virtual IP or port. */
+  nameOf(networkId: string, key: ServiceKey): string {
+    return this.#waits.listings(networkId).get(key)?.service.name ?? '';
+  }
+
+  /** Call it when a network has left this host. */
+  forgetWaits(networkId: string): void {
+    this.#waits.forget(networkId);
+  }
+
+  /** @returns addresses of tasks that have ended with their host since the last call. Nobody has closed their connections. */
+  takeDead(networkId: string): Set<string> {
+    const dead = new Set(this.#dead.get(networkId));
+    this.#dead.delete(networkId);
+    return dead.difference(this.table.addresses(networkId));
   }
 
   /** Gossip does not report the end of a task that only an earlier daemon of this host has published. */
@@ -104,6 +171,16 @@ export class ClusterServices implements Disposable {
   /** Stops following gossip. */
   [Symbol.dispose](): void {
     this.#feed[Symbol.dispose]();
+  }
+
+  /** A record whose owner is present counts more than the manager's word. */
+  #deleteEnded(): void {
+    if (this.#endedTasks.size === 0) return;
+    const hasEnded = (name: string): boolean => this.#endedTasks.has(taskIdOf(name));
+    for (const [networkId, addresses] of this.table.deleteEnded(hasEnded, performance.now())) {
+      this.#dead.set(networkId, [...(this.#dead.get(networkId) ?? []), ...addresses]);
+      this.#changed(networkId);
+    }
   }
 
   #limitAdoption(): void {

@@ -12,6 +12,8 @@ export interface ServiceFeedOptions {
   noteTask(networkId: string, address: string): void;
   /** Called for each record that its owner has deleted, also before `follow`. */
   noteEnd(task: BackendRecord): void;
+  /** Called when records have lost their owner. */
+  noteLoss?(): void;
   /** Called when the table has changed for a network. */
   changed(networkId: string): void;
 }
@@ -89,6 +91,7 @@ export class ServiceFeed implements Disposable {
     const until = this.#keptUntil(reason, now);
     if (until === undefined) services.delete(networkId, key, last?.address, now);
     else services.lose(networkId, key, until, now);
+    if (until !== undefined) this.#options.noteLoss?.();
   }
 
   #takePeer({ type, networkId, key, value, reason }: TableChange): void {

@@ -33,6 +33,10 @@ export interface BackendRecord {
   readonly isDisabled: boolean;
   /** The task is not healthy yet. It gets new flows only if no other task can. */
   readonly isStarting?: boolean | undefined;
+  /** The task does not listen yet. It gets no new flows, unless its owner is lost and cannot say when it does. */
+  readonly warmsUp?: boolean | undefined;
+  /** TCP ports at which the task listens, if its node tells them. */
+  readonly openPorts?: readonly number[] | undefined;
   /**
    * The task answers through the entrance that forwarded the request. So the entrance can keep the client's address.
    */
@@ -98,6 +102,7 @@ const never = Number.POSITIVE_INFINITY;
 /** Identifies a service in a network: its virtual IP, or `<protocol>-<published port>`. */
 export type ServiceKey = string;
 export const portKey = (protocol: PortProtocol, port: number): ServiceKey => `${protocol}-${port}`;
+export const isVirtualIp = (service: ServiceKey): boolean => !service.includes('-');
 
 interface Adoption {
   /** When the rows expire. Infinite until the host is in the gossip. */
@@ -206,6 +211,21 @@ export class ServiceTable {
     if (row !== undefined) gone.set(endpointId, row);
     for (const id of gone.keys()) removeRow(invalidated(network), id);
     for (const each of gone.values()) retire(network, each, now);
+  }
+
+  /** Deletes the records of lost owners whose tasks have ended. @returns the tasks' addresses by network. */
+  deleteEnded(hasEnded: (taskName: string) => boolean, now: number): Map<string, string[]> {
+    const deleted = new Map<string, string[]>();
+    for (const [networkId, network] of this.#networks) {
+      const ended = lostRows(network).filter(([, { record }]) => hasEnded(record.name ?? ''));
+      for (const [endpointId, { record }] of ended) this.delete(networkId, endpointId, record.address, now);
+      if (ended.length > 0)
+        deleted.set(
+          networkId,
+          ended.map(([, { record }]) => record.address),
+        );
+    }
+    return deleted;
   }
 
   /** Deletes expired records. @returns the networks that have changed. */
@@ -325,6 +345,11 @@ export class ServiceTable {
     return new Set([...rows].map(({ record }) => record.address));
   }
 
+  /** @returns the records of present owners. */
+  present(networkId: string): BackendRecord[] {
+    return [...(this.#networks.get(networkId)?.rows.values() ?? [])].filter(isConfirmed).map(({ record }) => record);
+  }
+
   /** Adds or replaces a row. */
   #put(networkId: string, endpointId: string, row: Row, now: number): void {
     const network = this.#network(networkId);
@@ -401,7 +426,7 @@ function servicesOf(
     for (const key of keysOf(record)) {
       const known = present.get(key) ?? new Set();
       present.set(key, known);
-      if (record.isDisabled) continue;
+      if (record.isDisabled || (record.warmsUp && lostUntil === undefined)) continue;
       const isReachable = lostUntil === undefined && reachable.has(record.address);
       if (record.isStarting) {
         if (isReachable) starting.set(key, (starting.get(key) ?? new Set()).add(record.address));

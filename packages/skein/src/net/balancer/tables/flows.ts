@@ -2,13 +2,13 @@
  * Deletes tracked flows whose target is gone, so that their next packets are balanced again. Errors are only logged:
  * the flows then end by their timeout.
  */
-import { Conntrack, familyOf, type NetworkNamespace, readSysctl } from '@skein/netlink';
+import { Conntrack, familyOf, type NetworkNamespace, readSysctl, type TcpEnds } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
 
 /** Checked first, because listing flows takes milliseconds: the kernel has one table for all namespaces. */
 const flowCount = 'net.netfilter.nf_conntrack_count';
 
-const IPPROTO_UDP = 17;
+const [IPPROTO_TCP, IPPROTO_UDP] = [6, 17];
 
 /**
  * Deletes untranslated UDP flows to these ports. A client that sent datagrams before the port was published would
@@ -80,6 +80,33 @@ export function forgetFlows(namespace: NetworkNamespace, targets: ReadonlySet<st
       0,
     ),
   );
+}
+
+/** Deletes untranslated flows to these virtual IPs, so that the next SYN of a waiting client can reach a task. */
+export function forgetWaiting(
+  namespace: NetworkNamespace,
+  virtualIps: Pick<ReadonlySet<string>, 'has'>,
+  logger: Logger,
+): number {
+  return forget(namespace, logger, (conntrack) =>
+    conntrack.deleteMatching(
+      ({ original, reply }) => virtualIps.has(original.destination) && reply.source === original.destination,
+    ),
+  );
+}
+
+/** @returns the TCP connections that were translated to one of these addresses, as their clients see them. */
+export function translatedTo(namespace: NetworkNamespace, targets: ReadonlySet<string>): TcpEnds[] {
+  if (readSysctl(namespace, flowCount) === '0') return [];
+  using conntrack = Conntrack.open(namespace);
+  return conntrack
+    .list()
+    .filter(({ protocol, reply }) => protocol === IPPROTO_TCP && targets.has(reply.source))
+    .map(({ original: { sourcePort = 0, destinationPort = 0, ...rest } }) => ({
+      ...rest,
+      sourcePort,
+      destinationPort,
+    }));
 }
 
 function forget(namespace: NetworkNamespace, logger: Logger, action: (conntrack: Conntrack) => number): number {

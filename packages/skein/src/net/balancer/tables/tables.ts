@@ -93,6 +93,13 @@ export function returningTasksOf(objects: readonly NftObject[]): ReturningTasks 
 const translation = (hook: 'prerouting' | 'output') => ({ type: 'nat', hook, prio: priority.destinationNat }) as const;
 const sourceNat = { type: 'nat', hook: 'postrouting', prio: priority.sourceNat } as const;
 
+export interface ClientExtras {
+  /** Virtual IPs without tasks whose TCP connections go on to the network's bridge, where they wait. */
+  readonly waiting?: Pick<ReadonlySet<ServiceKey>, 'has'> | undefined;
+  /** Source ports for translated connections. With its own, one could meet an untracked connection to the same task. */
+  readonly sourcePorts?: readonly [first: number, last: number] | undefined;
+}
+
 /**
  * The table of a container. It translates virtual IPs to tasks, and published ports of the mesh to target ports.
  * @param untracked subnets in CIDR notation where TCP connections are not tracked. Use it for containers whose
@@ -103,9 +110,13 @@ export function clientTable(
   services: ReadonlyMap<ServiceKey, readonly string[]>,
   ingress: IngressTarget | undefined,
   untracked: readonly string[] = [],
+  { waiting, sourcePorts }: ClientExtras = {},
 ): DispatchTable {
-  const { base, branches } = virtualIps('ip', containerId, services, untracked.length > 0 ? trackedMap : undefined);
+  const acceptedIn = untracked.length > 0 ? trackedMap : undefined;
+  const { base, branches } = virtualIps('ip', containerId, services, waiting, acceptedIn);
   if (untracked.length > 0) addUntracked(base, untracked);
+  if (untracked.length > 0 && sourcePorts !== undefined)
+    base.chain('postrouting', sourceNat, [transport('tcp'), isTranslated, { snat: { port: { range: sourcePorts } } }]);
   if (ingress !== undefined) addIngress(base, branches, ingress, ingress.address, ingress.returnPath);
   return { ...namespaceTable, base: base.objects, branches };
 }
@@ -115,8 +126,9 @@ export function ipv6ClientTable(
   containerId: string,
   services: ReadonlyMap<ServiceKey, readonly string[]>,
   ingress: IngressTarget | undefined,
+  waiting?: ClientExtras['waiting'],
 ): DispatchTable {
-  const { base, branches } = virtualIps('ip6', containerId, services);
+  const { base, branches } = virtualIps('ip6', containerId, services, waiting);
   if (ingress?.ipv6Address !== undefined) {
     addIngress(base, branches, ingress, ingress.ipv6Address, ipv6ReturnPath(ingress.returnPath));
   }
@@ -155,6 +167,7 @@ function virtualIps(
   family: AddressFamily,
   containerId: string,
   services: ReadonlyMap<ServiceKey, readonly string[]>,
+  waiting: ClientExtras['waiting'],
   acceptedIn?: string,
 ): { base: BaseBuilder; branches: Map<string, Branch> } {
   const offset = roundRobinOffset(containerId);
@@ -169,7 +182,8 @@ function virtualIps(
     .chain('forwarded-refusal', { ...filter, hook: 'forward' }, [dispatchByAddress(refusedMap, family)]);
   const branches = new Map<string, Branch>();
   for (const [key, tasks] of services) {
-    const rules = tasks.length === 0 ? refuse(family) : balance(tasks, offset);
+    const passing = waiting?.has(key) ? [[transport('tcp'), accept]] : [];
+    const rules = tasks.length === 0 ? [...passing, ...refuse(family)] : balance(tasks, offset);
     const [kind, map] = tasks.length === 0 ? (['refuse', refusedMap] as const) : (['vip', servicesMap] as const);
     branches.set(chainOfAddress(kind, key), { map, keys: [key], acceptedIn, rules });
   }
@@ -401,8 +415,6 @@ function publicationBranches(publications: readonly Publication[]): Map<string, 
   }
   return branches;
 }
-
-export const isVirtualIp = (service: ServiceKey): boolean => !service.includes('-');
 
 /** Splits `tcp-80`. */
 export function parsePortKey(service: ServiceKey): { protocol: PortProtocol; port: number } {

@@ -133,6 +133,20 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: bool serves_early = 1007;
    */
   servesEarly: boolean;
+
+  /**
+   * Skein's own: the task is new and does not listen yet, so it gets no connections.
+   *
+   * @generated from field: bool warms_up = 1008;
+   */
+  warmsUp: boolean;
+
+  /**
+   * Skein's own: TCP ports at which the task listens. A new task of its service warms up until it has them, too.
+   *
+   * @generated from field: repeated uint32 open_ports = 1009;
+   */
+  openPorts: number[];
 };
 
 /**

@@ -40,6 +40,7 @@ export class HostServers implements NameServer, Disposable {
   /** BOUNDED by the records in gossip and the containers of this host. */
   readonly #facts = new Map<string, Fact>();
   readonly #ready = new NameTable();
+  readonly #listed = new NameTable();
   readonly #starting = new StartingView();
   /** By container ID. BOUNDED by the containers of this host. */
   readonly #served = new Map<string, Served>();
@@ -63,12 +64,13 @@ export class HostServers implements NameServer, Disposable {
     const old = this.#facts.get(key);
     if (fact === undefined) this.#facts.delete(key);
     else this.#facts.set(key, fact);
-    if (old?.kind === 'ready') this.#ready.delete(old.networkId, old.id);
+    const tables = { ready: this.#ready, listed: this.#listed };
+    if (old?.kind === 'ready' || old?.kind === 'listed') tables[old.kind].delete(old.networkId, old.id);
     if (old?.kind === 'starting' && fact === undefined) this.#starting.delete(old.id);
     if (fact?.kind === 'starting') this.#starting.set(fact.id, fact.networkId, fact.record);
-    if (fact?.kind !== 'ready') return;
-    this.#ready.set(fact.networkId, fact.id, fact.record);
-    if (fact.isLost) this.#ready.lose(fact.networkId, fact.id);
+    if (fact?.kind !== 'ready' && fact?.kind !== 'listed') return;
+    tables[fact.kind].set(fact.networkId, fact.id, fact.record);
+    if (fact.isLost) tables[fact.kind].lose(fact.networkId, fact.id);
   }
 
   /** Like `tell` for each, and forgets all other facts. */
@@ -136,7 +138,13 @@ export class HostServers implements NameServer, Disposable {
 
   #handle(asker: Asker, ...query: Parameters<Handler>): ReturnType<Handler> {
     const names = this.namesFor(asker.resolver.containerId);
-    const sources = { names, host: this.#options.host, forwarder: this.#forwarder, history: this.#history };
+    const sources = {
+      names,
+      listed: this.#listed,
+      host: this.#options.host,
+      forwarder: this.#forwarder,
+      history: this.#history,
+    };
     const outcome = resolveQuery(sources, asker, ...query);
     if (!(outcome instanceof Promise)) return outcome;
     this.#forwarding++;

@@ -11,6 +11,8 @@ export interface StartingEndpoint extends NamedEndpoint {
 export type Fact =
   /** An endpoint that takes traffic. If its host is lost, its names are a last resort. */
   | { kind: 'ready'; id: string; networkId: string; record: NamedEndpoint; isLost: boolean }
+  /** A service on one network, from the managers' list. */
+  | { kind: 'listed'; id: string; networkId: string; record: NamedEndpoint; isLost: boolean }
   /** An endpoint of a task that is not healthy yet. */
   | { kind: 'starting'; id: string; networkId: string; record: StartingEndpoint }
   /** The container of such a task on this host. */

@@ -63,6 +63,12 @@ export function pauseMs(check: Healthcheck, status: string, sinceStartMs: number
   return Math.min(pause / millisecond, longestTimeoutMs);
 }
 
+/**
+ * An early probe comes between Docker's, while a new task has not passed one. Its failure does not count, and is not logged.
+ * @returns the time until the next one in milliseconds. It grows, so that a slow start costs few probes.
+ */
+const earlyPauseMs = (sinceStartMs: number): number => Math.max(500, sinceStartMs / 10);
+
 /** As in dockerd, which shows the duration as Go does. */
 export function timeoutText(timeoutMs: number, output: string): string {
   const text = `Health check exceeded timeout (${timeoutMs < 1000 ? `${timeoutMs}ms` : `${timeoutMs / 1000}s`})`;
@@ -79,6 +85,8 @@ interface HealthOptions {
   /** @returns undefined if nothing is known about the result. */
   probe: (command: string[], timeoutMs: number) => Promise<ProbeResult | undefined>;
   changed: (health: Health, statusChanged: boolean) => Promise<void>;
+  /** Whether it gets early probes. */
+  checksEarly?: boolean;
   /** Paused containers are not probed. */
   paused: () => boolean;
   logger: Logger;
@@ -109,8 +117,14 @@ export class HealthMonitor {
         options.logger.warn({ err: error }, 'could not save the result of a health check');
       });
     await report(false);
+    let dueAt: number | undefined;
     for (;;) {
-      await sleep(pauseMs(check, health.Status, sinceStartMs()), undefined, { signal, ref: false });
+      dueAt ??= performance.now() + pauseMs(check, health.Status, sinceStartMs());
+      const [leftMs, earlyMs] = [Math.max(0, dueAt - performance.now()), earlyPauseMs(sinceStartMs())];
+      // A start interval is the user's own choice for these probes.
+      const isEarly = options.checksEarly && health.Status === 'starting' && !check.StartInterval && earlyMs < leftMs;
+      if (!isEarly) dueAt = undefined;
+      await sleep(isEarly ? earlyMs : leftMs, undefined, { signal, ref: false });
       if (options.paused()) continue;
       const timeoutMs = (check.Timeout || defaultTimeout) / millisecond;
       const inStartPeriod = sinceStartMs() < (check.StartPeriod ?? 0) / millisecond;
@@ -121,7 +135,8 @@ export class HealthMonitor {
         return { exitCode: -1, output: error.message, timedOut: false };
       });
       if (signal.aborted) return;
-      if (result === undefined) continue;
+      if (result === undefined || (isEarly && (result.timedOut || result.exitCode !== 0))) continue;
+      dueAt = undefined;
       const output = result.timedOut ? timeoutText(timeoutMs, result.output) : result.output;
       const times = { start: formatTime(start), end: formatTime(nowNanoseconds()) };
       const rules = { retries: check.Retries || defaultRetries, inStartPeriod };

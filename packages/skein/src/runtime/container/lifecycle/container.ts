@@ -62,6 +62,8 @@ export class Container {
   readonly #waiters = new Waiters();
   readonly #streams: ContainerStreams;
   readonly #entering: Entering;
+  /** Whether its first health checks come before their interval. */
+  checksEarly = false;
   #health: HealthMonitor | undefined;
   #isWaitingForStop = false;
   #removed = false;
@@ -234,6 +236,7 @@ export class Container {
       before: health ?? { Status: 'starting', FailingStreak: 0, Log: earlierProbes },
       startedMs: Date.parse(startedAt),
       probe: this.#probe,
+      checksEarly: this.checksEarly,
       paused: () => this.state.Paused,
       changed: async (health, statusChanged) => {
         if (!this.state.Running) return;

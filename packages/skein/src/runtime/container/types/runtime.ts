@@ -72,7 +72,8 @@ export interface ContainerRuntime extends AsyncDisposable {
    * @throws SkeinError Unavailable until plugins have unmounted.
    */
   releaseMounts(id: string, volumes?: readonly string[]): Promise<void>;
-  start(id: string): Promise<void>;
+  /** @param options.checksEarly its first health checks do not wait for their interval. */
+  start(id: string, options?: { readonly checksEarly?: boolean }): Promise<void>;
   /** Shows in the container's state why its network could not be prepared. */
   startFailed(id: string, message: string): Promise<void>;
   /** SIGTERM (or the stop signal), then SIGKILL after `timeout` seconds. @throws SkeinError NotModified if it is not running. */

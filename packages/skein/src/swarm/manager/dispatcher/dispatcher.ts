@@ -41,11 +41,13 @@ import {
   silentHostPeriods,
 } from './constants.ts';
 import { DownHosts } from './down-hosts.ts';
+import { EndedTasks } from './ended-tasks.ts';
 import { HostWatch } from './host-watch.ts';
 import { NodeListeners } from './node-listeners.ts';
 import { NodeStatuses } from './node-status.ts';
 import { Overload } from './overload.ts';
 import { PolicyFeed } from './policy-feed.ts';
+import { changeOf, ServiceListFeed } from './service-list.ts';
 import { type RegisteredNode, SessionTable } from './sessions.ts';
 import { StatusBatch } from './status-batch.ts';
 
@@ -72,10 +74,12 @@ export class Dispatcher {
   readonly #statuses: NodeStatuses;
   readonly #batch: StatusBatch;
   readonly #policy: PolicyFeed;
+  readonly #endedTasks: EndedTasks;
+  readonly #services: ServiceListFeed;
   readonly #sessionCalls = new LatestCalls();
   readonly #assignmentCalls = new LatestCalls();
   readonly #sessionStreams = new NodeListeners<Wakeup>();
-  readonly #assignmentStreams = new NodeListeners<{ assigned: AssignmentSet; wakeup: Wakeup; wantsPolicy: boolean }>();
+  readonly #assignmentStreams = new NodeListeners<{ assigned: AssignmentSet; wakeup: Wakeup }>();
   readonly #stopping = new AbortController();
   readonly #unwatch: () => void;
   readonly #hosts: HostWatch | undefined;
@@ -102,6 +106,8 @@ export class Dispatcher {
       this.#statuses.close();
       throw error;
     }
+    this.#endedTasks = new EndedTasks(store, clock);
+    this.#services = new ServiceListFeed(store, this.#endedTasks);
     this.#unwatch = store.watch((events) => this.#notice(events));
     this.#hosts = options.witness && this.#watchHosts(options.witness);
     this.#downHosts =
@@ -115,8 +121,8 @@ export class Dispatcher {
 
   /** Wakes the streams that a commit concerns. */
   #notice(events: readonly StoreEvent[]): void {
-    if (this.#policy.notice(events))
-      for (const { wakeup, wantsPolicy } of this.#assignmentStreams.all()) if (wantsPolicy) wakeup.notify();
+    if ([this.#policy.notice(events), this.#services.notice(events)].includes(true))
+      for (const { wakeup } of this.#assignmentStreams.all()) wakeup.notify();
     if (events.some(concernsAllSessions)) for (const wakeup of this.#sessionStreams.all()) wakeup.notify();
     for (const event of events) {
       if (event.table === 'task') this.#noticeTask(event as StoreEvent<'task'>);
@@ -227,6 +233,7 @@ export class Dispatcher {
     const session =
       this.#sessions.resume(nodeId, request.sessionId, connection) ?? this.#sessions.register(nodeId, connection);
     this.#options.logger.info({ node: nodeId, address, session: session.sessionId }, 'session');
+    this.#endedTasks.sessionBegan(nodeId);
     this.#statuses.ready(nodeId, address, request.description);
     using call = this.#sessionCalls.begin(nodeId);
 
@@ -251,7 +258,7 @@ export class Dispatcher {
   }
 
   async *#assignments(
-    { sessionId, wantsPolicy, present }: AssignmentsRequest,
+    { sessionId, wantsPolicy, wantsServices, present }: AssignmentsRequest,
     context: HandlerContext,
   ): AsyncGenerator<AssignmentsMessage> {
     this.#checkRunning();
@@ -263,7 +270,7 @@ export class Dispatcher {
     restoreWait?.connected(nodeId, present);
     const assigned = new AssignmentSet((task) => restoreWait?.withholds(task) ?? false);
     const wakeup = new Wakeup();
-    const unwatch = this.#assignmentStreams.add(nodeId, { assigned, wakeup, wantsPolicy });
+    const unwatch = this.#assignmentStreams.add(nodeId, { assigned, wakeup });
     try {
       store.view((transaction) => {
         for (const task of transaction.tasksByNode(nodeId)) assigned.update(task, transaction);
@@ -274,17 +281,22 @@ export class Dispatcher {
       let sentAt = clock.elapsed();
       const currentPolicy = () => (wantsPolicy ? this.#policy.current() : undefined);
       let sentPolicy = currentPolicy();
+      let sentServices = this.#services.current;
       yield create(AssignmentsMessageSchema, {
         type: AssignmentsMessage_Type.COMPLETE,
         resultsIn: '1',
         changes,
         policy: sentPolicy,
+        services: wantsServices ? changeOf(sentServices) : undefined,
       });
       while (await wakeup.next(ended)) {
         await delay(clock, Math.max(0, sentAt + assignmentBatchMs - clock.elapsed()), ended);
         const changes = assigned.takeChanges();
         const policy = currentPolicy() === sentPolicy ? undefined : currentPolicy();
-        if (changes.length === 0 && policy === undefined) continue;
+        const { current } = this.#services;
+        const services = wantsServices && current !== sentServices ? changeOf(current, sentServices) : undefined;
+        if (changes.length === 0 && policy === undefined && services === undefined) continue;
+        sentServices = current;
         if (changes.some(assignsAttachment) && this.#isDockerd(nodeId)) await delay(clock, attachmentDelayMs, ended);
         sentPolicy = policy ?? sentPolicy;
         sentAt = clock.elapsed();
@@ -295,6 +307,7 @@ export class Dispatcher {
           resultsIn,
           changes,
           policy,
+          services,
         });
       }
     } catch (error) {

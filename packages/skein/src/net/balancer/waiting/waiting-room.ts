@@ -1,0 +1,133 @@
+/**
+ * The place where new connections wait: the namespace of a network for its virtual IPs, or the entrance for the mesh's ports.
+ * The kernel drops their SYNs, and clients repeat them after ever longer pauses. So the kernel also keeps copies in a socket's
+ * buffer, which are sent again when the wait ends.
+ */
+import { NetworkNamespace, PacketSocket, parseAddress, type Segment, segmentOf } from '@skein/netlink';
+import { endsKey } from '../clients/connections.ts';
+import type { Report } from '../problems.ts';
+import { isVirtualIp, type ServiceKey } from '../services/service-table.ts';
+import { parsePortKey } from '../tables/tables.ts';
+import { requestFilter } from './request-filter.ts';
+import { dropRequests, type TimedEntry } from './timed-table.ts';
+
+/** Virtual IPs or ports → when their wait ends, by `performance.now()`. */
+export type Waiting = ReadonlyMap<ServiceKey, number>;
+
+/** The SYN of a waiting client. */
+export interface Request extends Segment {
+  /** Its Ethernet header. */
+  readonly header: Buffer;
+}
+
+/** Room for about 5,000 SYNs. Further clients wait for their own repetition. */
+const bufferBytes = 2 * 1024 * 1024;
+const mostCopies = 8192;
+/** The daemon ends a wait before the kernel does, because it has to prepare the clients first. */
+const spareMs = 2_000;
+const checkMs = 250;
+
+export interface WaitingRoomOptions {
+  readonly kind: 'addresses' | 'ports';
+  /** nsfs file of the namespace. It is open only while something waits. */
+  readonly path: string;
+  /** @returns what should wait now. */
+  readonly wanted: () => Waiting;
+  /** Called while the time of a wait is over, until `release`. */
+  readonly isOver: () => void;
+  readonly report: Report;
+}
+
+export class WaitingRoom implements Disposable {
+  readonly #options: WaitingRoomOptions;
+  #held: Waiting = new Map();
+  #open:
+    | { readonly namespace: NetworkNamespace; readonly copies: PacketSocket; readonly parts: Disposable }
+    | undefined;
+
+  constructor(options: WaitingRoomOptions) {
+    this.#options = options;
+  }
+
+  get held(): Waiting {
+    return this.#held;
+  }
+
+  /** Begins the waits that are wanted, and ends none. Call it before a service loses its tasks. @returns the wanted ones. */
+  hold(): Waiting {
+    const wanted = this.#options.wanted();
+    if (wanted.entries().some(([key, until]) => this.#held.get(key) !== until))
+      this.#write(new Map([...this.#held, ...wanted]));
+    return wanted;
+  }
+
+  /**
+   * Ends the waits that are not wanted now, and were not when the clients' tasks were written.
+   * @param prepare gets the SYNs so far. It makes their way ready, and returns a function that sends them again. Those
+   * that still have to wait come back here.
+   */
+  release(wantedBefore: Waiting, prepare: (requests: readonly Request[]) => () => void): void {
+    const wanted = this.hold();
+    const kept = new Map([...this.#held].filter(([key]) => wanted.has(key) || wantedBefore.has(key)));
+    if (kept.size === this.#held.size) return;
+    try {
+      const requests = this.#requests();
+      const send = requests.length > 0 ? prepare(requests) : undefined;
+      this.#write(kept);
+      send?.();
+    } catch (error) {
+      this.#options.report('cannot hurry waiting connections', error);
+      this.#write(kept);
+    }
+  }
+
+  /** The table stays until its entries expire. */
+  [Symbol.dispose](): void {
+    this.#open?.parts[Symbol.dispose]();
+    this.#open = undefined;
+  }
+
+  #write(held: Waiting): void {
+    this.#held = held;
+    try {
+      this.#open ??= this.#openParts();
+      this.#open.copies.setFilter(requestFilter(this.#options.kind, [...held.keys()].map(filterValue)));
+      dropRequests(this.#open.namespace, [...held].map(entryOf));
+    } catch (error) {
+      this.#options.report('cannot let connections wait for a task', error);
+    }
+    if (held.size === 0) this[Symbol.dispose]();
+  }
+
+  #openParts() {
+    const { kind, path, wanted, isOver } = this.#options;
+    using parts = new DisposableStack();
+    const namespace = parts.use(NetworkNamespace.open(path));
+    const options = { filter: requestFilter(kind, []), bufferBytes, snapLength: 2048 };
+    const copies = parts.use(PacketSocket.open(namespace, 'any', options));
+    const check = (): void => {
+      const now = wanted();
+      if (this.#held.keys().some((key) => !now.has(key))) isOver();
+    };
+    parts.adopt(setInterval(check, checkMs).unref(), clearInterval);
+    return { namespace, copies, parts: parts.move() };
+  }
+
+  /** @returns the latest SYN of each connection. */
+  #requests(): Request[] {
+    const requests = (this.#open?.copies.drain(mostCopies) ?? []).flatMap(({ data }) => {
+      const segment = segmentOf(data);
+      return segment ? { ...segment, header: Buffer.from(data.subarray(0, 14)) } : [];
+    });
+    return [...new Map(requests.map((request) => [endsKey(request), request])).values()];
+  }
+}
+
+function entryOf([key, until]: [ServiceKey, number]): TimedEntry {
+  const leftMs = Math.max(0, until - performance.now()) + spareMs;
+  if (!isVirtualIp(key)) return { set: 'ports', value: parsePortKey(key).port, leftMs };
+  return { set: key.includes(':') ? 'ipv6' : 'ipv4', value: key, leftMs };
+}
+
+const filterValue = (key: ServiceKey): number =>
+  isVirtualIp(key) ? Buffer.from(parseAddress(key).slice(-2)).readUInt16BE() : parsePortKey(key).port;

@@ -1,0 +1,113 @@
+/** The service list that nodes get (docs/adr/0032-waiting-connections.md), computed once for all of them. */
+import { create, equals } from '@bufbuild/protobuf';
+import { defaultWaitMs, parseWait, skeinLabels } from '../../../base/labels/index.ts';
+import {
+  type ListedService,
+  ListedServiceSchema,
+  type ServiceListChange,
+  ServiceListChangeSchema,
+} from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type PortConfig, PortConfig_Protocol, PortConfig_PublishMode } from '../../../base/swarmkit/gen/types_pb.js';
+import { readScopes } from '../../spec/index.ts';
+import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
+import { attachmentConfigs } from '../allocator/services.ts';
+import { hasDefault } from '../defaults.ts';
+import { expectsTask } from '../expected-task.ts';
+import { labelsOf, nameOf } from '../policy.ts';
+import { isJob } from '../tasks.ts';
+import type { EndedTasks } from './ended-tasks.ts';
+
+/** Never changed: a change makes a new one, which shares the other services. */
+export interface ServiceList {
+  readonly services: ReadonlyMap<string, ListedService>;
+  readonly endedTasks: readonly string[];
+}
+
+export class ServiceListFeed {
+  readonly #store: Pick<Store, 'view'>;
+  readonly #ended: EndedTasks;
+  #current: ServiceList;
+
+  constructor(store: Pick<Store, 'view'>, ended: EndedTasks) {
+    this.#store = store;
+    this.#ended = ended;
+    const all = store.view((tx) => tx.list('service').flatMap((service) => listed(tx, service) ?? []));
+    this.#current = { services: new Map(all.map((service) => [service.id, service])), endedTasks: ended.ids };
+  }
+
+  get current(): ServiceList {
+    return this.#current;
+  }
+
+  /** Takes note of a commit. @returns whether the list has changed, which wakes the stream of every node. */
+  notice(events: readonly StoreEvent[]): boolean {
+    const before = this.#current;
+    let changed: Map<string, ListedService> | undefined;
+    this.#store.view((tx) => {
+      for (const id of new Set(events.flatMap((event) => concernedBy(tx, event)))) {
+        const service = tx.get('service', id);
+        const [old, next] = [before.services.get(id), service && listed(tx, service)];
+        if (old && next ? equals(ListedServiceSchema, old, next) : old === next) continue;
+        changed ??= new Map(before.services);
+        if (next) changed.set(id, next);
+        else changed.delete(id);
+      }
+    });
+    this.#ended.notice(events);
+    if (changed === undefined && this.#ended.ids === before.endedTasks) return false;
+    this.#current = { services: changed ?? before.services, endedTasks: this.#ended.ids };
+    return true;
+  }
+}
+
+/** @param sent what the node has. Without it, the result is the whole list. */
+export function changeOf({ services, endedTasks }: ServiceList, sent?: ServiceList): ServiceListChange {
+  return create(ServiceListChangeSchema, {
+    services: [...services.values()].filter((service) => sent?.services.get(service.id) !== service),
+    removedIds: [...(sent?.services.keys() ?? [])].filter((id) => !services.has(id)),
+    endedTasks: [...endedTasks],
+  });
+}
+
+/** @returns IDs of services. */
+function concernedBy(tx: ReadTransaction, { table, object, previous }: StoreEvent): string[] {
+  if (table === 'service') return [object.id];
+  if (table === 'task') return [(object as Task).serviceId];
+  if (table === 'cluster') return tx.list('service').map(({ id }) => id);
+  if (table !== 'node' || (object as Node).status?.state === (previous as Node | undefined)?.status?.state) return [];
+  return tx.tasksByNode(object.id).map(({ serviceId }) => serviceId);
+}
+
+/** @returns undefined for a service that behaves as with Docker. */
+function listed(tx: ReadTransaction, service: Service): ListedService | undefined {
+  const wanted = parseWait(labelsOf(service)[skeinLabels.wait.key] ?? '');
+  if (!wanted && !hasDefault(tx, 'wait')) return undefined;
+  const waitMs = isJob(service) ? 0 : (wanted ?? defaultWaitMs);
+  const virtualIps = Map.groupBy(service.endpoint?.virtualIps ?? [], ({ networkId }) => networkId);
+  const networks = [...virtualIps].map(([id, own]) => {
+    const isIngress = tx.get('network', id)?.spec?.ingress ?? false;
+    return {
+      id,
+      isIngress,
+      virtualIps: own.map(({ addr }) => addr.split('/')[0] ?? ''),
+      aliases: attachmentConfigs(service.spec).flatMap(({ target, aliases }) => (target === id ? aliases : [])),
+      ports: isIngress ? meshPorts(service) : [],
+    };
+  });
+  const { id } = service;
+  return create(ListedServiceSchema, {
+    ...{ id, name: nameOf(service), networks, waitMs },
+    expectsTask: waitMs > 0 && expectsTask(tx, id),
+  });
+}
+
+function meshPorts(service: Service): PortConfig[] {
+  const { ports = [], scopedPorts = [], spec } = service.endpoint ?? {};
+  // Earlier releases stored the labels without applying them. Such a port must not open everywhere.
+  const hasHiddenScope = readScopes(labelsOf(service), spec?.ports ?? []).ports.some(({ scope }) => scope);
+  return [...(hasHiddenScope ? [] : ports), ...scopedPorts].filter(
+    ({ protocol, publishMode }) =>
+      protocol === PortConfig_Protocol.TCP && publishMode === PortConfig_PublishMode.INGRESS,
+  );
+}
