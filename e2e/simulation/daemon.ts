@@ -18,6 +18,7 @@ import type { HostExecutorFactory, SwarmNode } from '../../packages/skein/src/sw
 import type { NodeVolumes } from '../../packages/skein/src/swarm/rpc/index.ts';
 import { Attachments } from '../../packages/skein/src/tasks/executor/attachments.ts';
 import { ContainerExecutor } from '../../packages/skein/src/tasks/executor/executor.ts';
+import { NodeServiceList } from '../../packages/skein/src/tasks/executor/service-list.ts';
 import { createBalancer } from './kernel/balancer.ts';
 import { inert, ownKernel } from './kernel/kernel.ts';
 import { runtime } from './kernel/runtime.ts';
@@ -53,7 +54,12 @@ function openNetworking(parts: AsyncDisposableStack, directory: string, logger: 
       hostResolver: () => ({ nameservers: [], search: [], options: [] }),
     }),
   );
-  return { ...below, namespaces, network };
+  const serviceList = new NodeServiceList({
+    file: join(directory, 'run', 'services'),
+    apply: (list) => network.setServices(list),
+    logger,
+  });
+  return { ...below, namespaces, network, serviceList };
 }
 
 /** The exec root is in memory: a full disk does not concern it, and it is lost with the kernel's namespaces. */
@@ -89,6 +95,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
     view = cluster.view;
     const executor = new ContainerExecutor({
       ...{ nodeId, runtime, network, cluster, tlsInfo, logger },
+      serviceList: networking.serviceList,
       hostname: kernel.machine.name,
       engineVersion: 'simulated',
       engineLabels: () => ({}),

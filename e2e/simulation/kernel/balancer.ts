@@ -14,7 +14,7 @@ export function createBalancer(): LoadBalancer {
   const clients = new Map<string, BalancedClient>();
   const program = (some: Iterable<BalancedClient>): void => {
     for (const { networkNamespace, networks } of some) {
-      const found = networks.flatMap(({ id }) => [...services.table.virtualServices(id)]);
+      const found = networks.flatMap(({ id }) => [...services.virtualServices(id)]);
       NetworkNamespace.open(networkNamespace).virtualIps = new Map(found);
     }
     for (const observer of ownKernel().observers) observer.virtualIpsChanged?.(ownKernel());
@@ -45,6 +45,9 @@ export function createBalancer(): LoadBalancer {
     scopes: inert<LoadBalancer['scopes']>({ node: undefined, onChange: () => () => {} }),
     joinCluster: (gossip, isResumed) => services.joinCluster(gossip, isResumed),
     leaveCluster: () => services.leaveCluster(),
+    setServices: (list) => services.setServices(list),
+    // A simulated task listens from its start.
+    listening: () => ({ warmsUp: false, openPorts: [] }),
     attach,
     detach: (containerId) => void clients.delete(containerId),
     [Symbol.asyncDispose]: async () => {

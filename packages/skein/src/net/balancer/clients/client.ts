@@ -150,22 +150,25 @@ export class Client implements Disposable {
 
   /**
    * Prepares the connections that have waited at these virtual IPs. No program has chosen a task for them, so they need a table.
-   * @returns a function that repeats the SYNs of those that still wait.
+   * @returns a function that repeats the SYNs of these connections, and ignores others.
    */
-  resume(virtualIps: Pick<ReadonlySet<string>, 'has'>, requests: readonly Segment[]): () => void {
+  resume(virtualIps: Pick<ReadonlySet<string>, 'has'>): (requests: readonly Segment[]) => void {
     const { namespace } = this.kernel;
     const { services, logger } = this.#context;
     if (this.#hasTables) forgetWaiting(namespace, virtualIps, logger);
     const own = connectionsTo(namespace, virtualIps);
     const keys = new Set(own.map(endsKey));
-    const waiting = requests.filter((request) => keys.has(endsKey(request)));
     const hasTask = (address: string) =>
       this.#spec.networks.some(({ id }) => services.virtualServices(id).get(address)?.length);
     if (!this.#translatesServices && own.some(({ destination }) => hasTask(plain(destination)))) {
       this.#translatesServices = true;
       this.program();
     }
-    return () => sendSegments(namespace, waiting);
+    return (requests) =>
+      sendSegments(
+        namespace,
+        requests.filter((request) => keys.has(endsKey(request))),
+      );
   }
 
   /** Ends the connections with tasks that have died with their host, also those that use no virtual IP. Errors are reported. */

@@ -181,13 +181,13 @@ export class Clients implements Disposable {
 
   #release(networkId: string, waitedBefore: ReadonlyMap<string, number>): void {
     const room = this.#rooms.get(networkId);
-    room?.release(waitedBefore, (requests) => {
+    room?.release(waitedBefore, () => {
       const members = [...this.#clients.values()].filter(({ spec }) =>
         spec.networks.some(({ id }) => id === networkId),
       );
-      const sends = members.map((client) => client.resume(room.held, requests));
-      return () => {
-        for (const send of sends) send();
+      const sends = members.map((client) => ({ client, send: client.resume(room.held) }));
+      return (requests) => {
+        for (const { client, send } of sends) if (this.#clients.get(client.spec.containerId) === client) send(requests);
       };
     });
   }

@@ -165,7 +165,7 @@ export class MeshEntrance implements Disposable {
     } catch (error) {
       report('cannot program the entrance of the routing mesh', error);
     }
-    open?.room.release(waiting, (requests) => () => this.#repeat(open, requests));
+    open?.room.release(waiting, () => (requests) => this.#repeat(open, requests));
     this.#cacheFlows(ports);
     // The next task probably listens as the last one did. A relay would hide the addresses of the clients that wait for it.
     this.#ipv6Ports = portsWithIpv6(ports).union(this.#ipv6Ports.intersection(waiting));

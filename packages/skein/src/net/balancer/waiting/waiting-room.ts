@@ -26,6 +26,10 @@ const mostCopies = 8192;
 /** The daemon ends a wait before the kernel does, because it has to prepare the clients first. */
 const spareMs = 2_000;
 const checkMs = 250;
+/** The SYNs go out in steps, because a burst would overflow the listen queue of a small server. */
+const pace = { stepMs: 20, mostSteps: 25, fewestInStep: 2 } as const;
+
+type Send = (requests: readonly Request[]) => void;
 
 export interface WaitingRoomOptions {
   readonly kind: 'addresses' | 'ports';
@@ -41,6 +45,8 @@ export interface WaitingRoomOptions {
 export class WaitingRoom implements Disposable {
   readonly #options: WaitingRoomOptions;
   #held: Waiting = new Map();
+  /** The next steps of repetitions. BOUNDED by the waits that end within half a second. */
+  readonly #steps = new Set<NodeJS.Timeout>();
   #open:
     | { readonly namespace: NetworkNamespace; readonly copies: PacketSocket; readonly parts: Disposable }
     | undefined;
@@ -63,18 +69,18 @@ export class WaitingRoom implements Disposable {
 
   /**
    * Ends the waits that are not wanted now, and were not when the clients' tasks were written.
-   * @param prepare gets the SYNs so far. It makes their way ready, and returns a function that sends them again. Those
+   * @param prepare is called if a SYN has come. It makes the way ready, and returns a function that sends SYNs again. Those
    * that still have to wait come back here.
    */
-  release(wantedBefore: Waiting, prepare: (requests: readonly Request[]) => () => void): void {
+  release(wantedBefore: Waiting, prepare: () => Send): void {
     const wanted = this.hold();
     const kept = new Map([...this.#held].filter(([key]) => wanted.has(key) || wantedBefore.has(key)));
     if (kept.size === this.#held.size) return;
     try {
       const requests = this.#requests();
-      const send = requests.length > 0 ? prepare(requests) : undefined;
+      const send = requests.length > 0 ? prepare() : undefined;
       this.#write(kept);
-      send?.();
+      if (send) this.#repeat(requests, Math.max(pace.fewestInStep, Math.ceil(requests.length / pace.mostSteps)), send);
     } catch (error) {
       this.#options.report('cannot hurry waiting connections', error);
       this.#write(kept);
@@ -83,6 +89,25 @@ export class WaitingRoom implements Disposable {
 
   /** The table stays until its entries expire. */
   [Symbol.dispose](): void {
+    for (const step of this.#steps) clearTimeout(step);
+    this.#close();
+  }
+
+  #repeat(requests: readonly Request[], inStep: number, send: Send): void {
+    try {
+      send(requests.slice(0, inStep));
+    } catch (error) {
+      this.#options.report('cannot hurry waiting connections', error);
+    }
+    if (requests.length <= inStep) return;
+    const step = setTimeout(() => {
+      this.#steps.delete(step);
+      this.#repeat(requests.slice(inStep), inStep, send);
+    }, pace.stepMs);
+    this.#steps.add(step.unref());
+  }
+
+  #close(): void {
     this.#open?.parts[Symbol.dispose]();
     this.#open = undefined;
   }
@@ -96,7 +121,7 @@ export class WaitingRoom implements Disposable {
     } catch (error) {
       this.#options.report('cannot let connections wait for a task', error);
     }
-    if (held.size === 0) this[Symbol.dispose]();
+    if (held.size === 0) this.#close();
   }
 
   #openParts() {
