@@ -45,6 +45,7 @@ function scene(
     announce: () => undefined,
     namesSettled: async () => undefined,
     publish: () => undefined,
+    warmUp: () => {},
     setFailing: () => undefined,
     setBalancing: () => undefined,
     drain: nothing,
