@@ -83,6 +83,12 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
         const { stderr } = await cluster.runAsync('node1', 'docker service update -d --label-add skein.wait=soon off');
         assert.match(stderr, /skein\.wait.*at most 10m/);
       },
+      'a new task that never listens answers ping': async () => {
+        await create('silent', longWait, 'sleep 1d');
+        await until('it runs', async () => (await count('silent', 'running')) === 1);
+        for (const host of ['node1', 'node2'])
+          await cluster.mustAsync(host, 'docker run --rm --network net ubuntu ping -c 1 silent');
+      },
       'a health check passes before its interval, and early failures do not count': async () => {
         const check = '--health-cmd=/w/cgi-bin/ok --health-interval=1h --health-retries=1';
         await create(
@@ -112,7 +118,7 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
     };
     await Promise.all(Object.entries(cases).map(([title, run]) => context.test(title, run)));
   });
-  await docker('service rm first none nowhere deaf off checked trio');
+  await docker('service rm first none nowhere deaf off silent checked trio');
 
   await create('web', `${onNode3} -p 8080:80 -p 8081:81`, `sleep ${startSeconds}; nc -ll -p 81 -e cat & ${serve()}`);
   const everyWay = (port: number): Callers => [

@@ -22,7 +22,7 @@ import { NodeServiceList } from '../../packages/skein/src/tasks/executor/service
 import { createBalancer } from './kernel/balancer.ts';
 import { inert, ownKernel } from './kernel/kernel.ts';
 import { runtime } from './kernel/runtime.ts';
-import { as } from './platform/process.ts';
+import { as, currentProcess } from './platform/process.ts';
 
 const namespaceDirectory = '/run/skein/netns';
 
@@ -35,6 +35,7 @@ export interface Daemon {
 }
 
 function openNetworking(parts: AsyncDisposableStack, directory: string, logger: Logger) {
+  const isAfterBoot = ownKernel().namespaces.size === 0;
   const stateDirectory = join(directory, 'overlay');
   const overlay = parts.use(
     createOverlayDriver({ stateDirectory, namespaceDirectory, hostFirewall: inert(), events: new EventBus(), logger }),
@@ -54,11 +55,19 @@ function openNetworking(parts: AsyncDisposableStack, directory: string, logger: 
       hostResolver: () => ({ nameservers: [], search: [], options: [] }),
     }),
   );
+  // It is in the exec root, and so not on the host's disk.
+  const file = join(directory, '..', `services-of-${ownKernel().machine.name}`);
+  if (isAfterBoot) rmSync(file, { force: true });
+  let isOpen = false;
   const serviceList = new NodeServiceList({
-    file: join(directory, 'run', 'services'),
-    apply: (list) => network.setServices(list),
+    file,
+    apply: (list) => {
+      if (isOpen) ownKernel().listedAt = currentProcess().scheduler.now;
+      network.setServices(list);
+    },
     logger,
   });
+  isOpen = true;
   return { ...below, namespaces, network, serviceList };
 }
 

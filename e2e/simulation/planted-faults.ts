@@ -23,6 +23,19 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   updates: [`${manager}/orchestrator/rollout.ts`, 'restarting >= parallelism', 'restarting > parallelism'],
   // Names and addresses do not outlast their daemon.
   reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
+  // A new daemon has no list until a manager answers.
+  listed: ['skein/src/tasks/executor/service-list.ts', 'if (stored) this.#apply(', 'if (false) this.#apply('],
+  waits: [
+    `${manager}/expected-task.ts`,
+    'isWanted(task) && hasPlace(task)',
+    'isWanted(task) && task.status?.state === TaskState.RUNNING && hasPlace(task)',
+  ],
+  // A silent daemon counts as a dead host.
+  ended: [
+    `${manager}/dispatcher/ended-tasks.ts`,
+    'NodeStatus_State.DOWN && !node.status.hostAnswers',
+    'NodeStatus_State.DOWN',
+  ],
   names: ['gossip/src/networkdb/newcomers.ts', 'if (each !== newest) this.#end(each);', 'if (false) this.#end(each);'],
   addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
   database: ['skein/src/swarm/spec/volumes.ts', "(waits ? 'wait' : 'follow')", "'follow'"],

@@ -21,6 +21,7 @@ import { dueRuns, repeatedRuns } from './rules/schedules.ts';
 import { addresses, keys } from './rules/store.ts';
 import { updates } from './rules/updates.ts';
 import { pluginVolumes, volumes } from './rules/volumes.ts';
+import { endedTasks, listedNames, waits } from './rules/waiting.ts';
 import { initRequest } from './user.ts';
 import type { World } from './world.ts';
 
@@ -30,6 +31,9 @@ const rules = [
   failover,
   updates,
   reach,
+  listedNames,
+  waits,
+  endedTasks,
   formerNames,
   addresses,
   volumes,

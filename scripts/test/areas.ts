@@ -107,7 +107,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein('net/balancer/ net/flow-cache/'),
     tests: words(`core/balancing core/hosts core/uncached dockerd/beside-dockerd dockerd/clients dockerd/interop-dockerd
       dockerd/interop-skein dockerd/trace faults/application faults/by-name faults/dead-daemon faults/leftovers faults/real-stack
-      failures/connections failures/healthy upgrade/from- upgrade/neighbours vm/ipvs vm/kernel vm/oldest-kernel`),
+      faults/waiting failures/connections failures/healthy upgrade/from- upgrade/neighbours vm/ipvs vm/kernel vm/oldest-kernel`),
   },
   names: {
     sources: skein('net/discovery/'),

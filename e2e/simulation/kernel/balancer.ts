@@ -15,17 +15,22 @@ export function createBalancer(): LoadBalancer {
   const program = (some: Iterable<BalancedClient>): void => {
     for (const { networkNamespace, networks } of some) {
       const found = networks.flatMap(({ id }) => [...services.virtualServices(id)]);
-      NetworkNamespace.open(networkNamespace).virtualIps = new Map(found);
+      const waiting = networks.flatMap(({ id }) => [...services.waiting(id, 'addresses').keys()]);
+      Object.assign(NetworkNamespace.open(networkNamespace), { virtualIps: new Map(found), waiting: new Set(waiting) });
     }
     for (const observer of ownKernel().observers) observer.virtualIpsChanged?.(ownKernel());
   };
   const passes = new Passes(async (changed) => {
     program(clients.values().filter(({ networks }) => networks.some(({ id }) => changed.has(id))));
+    for (const address of [...changed].flatMap((networkId) => [...services.takeDead(networkId)]))
+      for (const observer of ownKernel().observers) observer.tookForDead?.(ownKernel(), address);
     return 0;
   });
   const services = new ClusterServices(recordGraceMs, (networkId) => passes.schedule(networkId));
   const audit = everyTick(1_000, () => {
     for (const networkId of services.table.expire(performance.now())) passes.schedule(networkId);
+    for (const { networkNamespace, networks } of clients.values())
+      if (NetworkNamespace.open(networkNamespace).waiting.size > 0) for (const { id } of networks) passes.schedule(id);
   });
 
   function attach(client: BalancedClient): void {
@@ -41,6 +46,13 @@ export function createBalancer(): LoadBalancer {
     program([client]);
   }
 
+  function detach(containerId: string): void {
+    const left = clients.get(containerId)?.networks ?? [];
+    clients.delete(containerId);
+    const present = [...clients.values()].flatMap(({ networks }) => networks.map(({ id }) => id));
+    for (const { id } of left) if (!present.includes(id)) services.forgetWaits(id);
+  }
+
   return inert<LoadBalancer>({
     scopes: inert<LoadBalancer['scopes']>({ node: undefined, onChange: () => () => {} }),
     joinCluster: (gossip, isResumed) => services.joinCluster(gossip, isResumed),
@@ -49,7 +61,7 @@ export function createBalancer(): LoadBalancer {
     // A simulated task listens from its start.
     listening: () => ({ warmsUp: false, openPorts: [] }),
     attach,
-    detach: (containerId) => void clients.delete(containerId),
+    detach,
     [Symbol.asyncDispose]: async () => {
       audit[Symbol.dispose]();
       services[Symbol.dispose]();

@@ -38,6 +38,8 @@ export class Namespace implements Disposable {
   /** In a container: its links, where its virtual IPs lead, and its DNS server while a daemon runs. */
   links: Link[] = [];
   virtualIps: ReadonlyMap<string, readonly string[]> = new Map();
+  /** The virtual IPs whose new connections wait. */
+  waiting: ReadonlySet<string> = new Set();
   resolve: ((name: string) => string[]) | undefined;
   /** In an overlay network: the end that sends comes first. */
   networkId = '';
@@ -64,6 +66,8 @@ export interface Observer {
   stopping?(container: Container): void;
   mountsPluginVolume?(kernel: Kernel): void;
   virtualIpsChanged?(kernel: Kernel): void;
+  /** The host has reset the connections to this address. */
+  tookForDead?(kernel: Kernel, address: string): void;
   gotKeys?(kernel: Kernel, newestLamportTime: bigint): void;
 }
 
@@ -80,6 +84,8 @@ export class Kernel {
   readonly pluginHolders = new Set<string>();
   /** The tasks that a power cut has ended. */
   readonly cutShort = new Set<string>();
+  /** When a manager has last sent the service list, or a change of it. */
+  listedAt = -Infinity;
   /** The ends at which probes of a new data path get answers. */
   readonly probed = new Set<TunnelEnd>();
   readonly observers: readonly Observer[];

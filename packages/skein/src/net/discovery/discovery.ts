@@ -222,7 +222,7 @@ class NameService implements Discovery {
   /** A record whose owner is present counts more than the manager's word. */
   #forgetIfEnded(endpointId: string): void {
     const isOwnerless = this.#unconfirmed.has(endpointId) || this.#names.isLost(endpointId);
-    if (isOwnerless && this.#endedTasks.has(this.#names.taskOf(endpointId))) this.#forget(endpointId);
+    if (isOwnerless && this.#endedTasks.has(this.#names.placeOf(endpointId))) this.#forget(endpointId);
   }
 
   #learn(endpointId: string, networkId: string, value: Uint8Array | undefined): void {

@@ -1,7 +1,6 @@
 /** The endpoints that take traffic, as the daemon has told them to the name server. */
 import { type Fact, factKey, type NameServer } from './name-server/types.ts';
 import { CountedValues, type NamedEndpoint, namesOf } from './names.ts';
-import { taskIdOf } from './records.ts';
 
 type Ready = Extract<Fact, { kind: 'ready' }>;
 
@@ -31,9 +30,10 @@ export class ReadyNames {
     return this.#known.get(id)?.isLost === true;
   }
 
-  /** @returns the ID of the endpoint's task. */
-  taskOf(id: string): string {
-    return taskIdOf(this.#known.get(id)?.record.name ?? '');
+  /** @returns `NETWORK_ID ADDRESS`. */
+  placeOf(id: string): string {
+    const known = this.#known.get(id);
+    return known ? placeOf(known) : '';
   }
 
   delete(id: string): void {

@@ -51,9 +51,6 @@ function portsOf({ ingressPorts }: PublishedEndpoint) {
   };
 }
 
-/** @param name of a task: `web.3.ID`. */
-export const taskIdOf = (name: string): string => name.slice(name.lastIndexOf('.') + 1);
-
 export const encodeRecord = (record: EndpointRecord): Uint8Array => toBinary(EndpointRecordSchema, record);
 
 /** @returns the record, or undefined if the bytes are invalid. Other nodes wrote them. */

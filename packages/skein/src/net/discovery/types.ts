@@ -36,7 +36,7 @@ export interface Resolver {
 export interface ServiceList {
   /** Their names and virtual IPs exist also without a task. An unchanged service is the same object as before. */
   readonly services: readonly ListedService[];
-  /** IDs of tasks that have ended, although nobody has deleted their records. */
+  /** Tasks that have ended, although nobody may have deleted their records. Each is `NETWORK_ID ADDRESS`. */
   readonly endedTasks: ReadonlySet<string>;
 }
 

@@ -539,7 +539,7 @@ export declare type ServiceListChange = Message<"docker.swarmkit.v1.ServiceListC
   removedIds: string[];
 
   /**
-   * Always all of them: the IDs of tasks that have ended, but whose records nobody may have deleted.
+   * Always all of them: tasks that have ended, but whose records nobody may have deleted. Each is "NETWORK_ID ADDRESS".
    *
    * @generated from field: repeated string ended_tasks = 3;
    */

@@ -2,7 +2,6 @@
  * The services of the cluster as this host knows them: from gossip and the managers' list, and after a restart from an earlier daemon's rules.
  */
 import type { NetworkDB } from '@skein/gossip';
-import { taskIdOf } from '../../discovery/records.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { BalancedNamespace } from '../tables/balanced-namespace.ts';
 import type { EndedTask, PortScope, ServiceList } from '../types.ts';
@@ -156,6 +155,7 @@ export class ClusterServices implements Disposable {
       const running = addresses.filter((address) => !hasEnded(address));
       this.table.adopt(networkId, service, running, { ...adoption, isResumed: this.#isResumed });
     }
+    this.#deleteEnded();
     return new Map([...services, ...inMaps]);
   }
 
@@ -176,8 +176,7 @@ export class ClusterServices implements Disposable {
   /** A record whose owner is present counts more than the manager's word. */
   #deleteEnded(): void {
     if (this.#endedTasks.size === 0) return;
-    const hasEnded = (name: string): boolean => this.#endedTasks.has(taskIdOf(name));
-    for (const [networkId, addresses] of this.table.deleteEnded(hasEnded, performance.now())) {
+    for (const [networkId, addresses] of this.table.deleteEnded(this.#endedTasks, performance.now())) {
       this.#dead.set(networkId, [...(this.#dead.get(networkId) ?? []), ...addresses]);
       this.#changed(networkId);
     }

@@ -213,17 +213,17 @@ export class ServiceTable {
     for (const each of gone.values()) retire(network, each, now);
   }
 
-  /** Deletes the records of lost owners whose tasks have ended. @returns the tasks' addresses by network. */
-  deleteEnded(hasEnded: (taskName: string) => boolean, now: number): Map<string, string[]> {
+  /**
+   * Deletes the records of lost owners whose tasks have ended.
+   * @param ended as in `ServiceList`. @returns the addresses of those tasks by network.
+   */
+  deleteEnded(ended: ReadonlySet<string>, now: number): Map<string, string[]> {
     const deleted = new Map<string, string[]>();
     for (const [networkId, network] of this.#networks) {
-      const ended = lostRows(network).filter(([, { record }]) => hasEnded(record.name ?? ''));
-      for (const [endpointId, { record }] of ended) this.delete(networkId, endpointId, record.address, now);
-      if (ended.length > 0)
-        deleted.set(
-          networkId,
-          ended.map(([, { record }]) => record.address),
-        );
+      const lost = new Set(lostRows(network).map(([, { record }]) => record.address));
+      const addresses = [...lost].filter((address) => ended.has(`${networkId} ${address}`));
+      for (const address of addresses) this.delete(networkId, '', address, now);
+      if (addresses.length > 0) deleted.set(networkId, addresses);
     }
     return deleted;
   }

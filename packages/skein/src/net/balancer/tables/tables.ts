@@ -182,7 +182,8 @@ function virtualIps(
     .chain('forwarded-refusal', { ...filter, hook: 'forward' }, [dispatchByAddress(refusedMap, family)]);
   const branches = new Map<string, Branch>();
   for (const [key, tasks] of services) {
-    const passing = waiting?.has(key) ? [[transport('tcp'), accept]] : [];
+    // The bridge answers ping, so a task that never listens answers from its start.
+    const passing = [[isControl(family), accept], ...(waiting?.has(key) ? [[transport('tcp'), accept]] : [])];
     const rules = tasks.length === 0 ? [...passing, ...refuse(family)] : balance(tasks, offset);
     const [kind, map] = tasks.length === 0 ? (['refuse', refusedMap] as const) : (['vip', servicesMap] as const);
     branches.set(chainOfAddress(kind, key), { map, keys: [key], acceptedIn, rules });

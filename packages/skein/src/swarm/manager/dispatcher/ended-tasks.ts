@@ -1,6 +1,6 @@
 /**
  * The tasks that have ended without a daemon that could delete their records in gossip. Other nodes would keep those records
- * as a last resort, and their clients would hang.
+ * as a last resort, and their clients would hang. Nodes know such a task by its addresses.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../../base/index.ts';
@@ -18,9 +18,9 @@ export class EndedTasks {
   readonly #clock: Clock;
   /** Node ID → when its last session began. BOUNDED by the nodes. */
   readonly #sessions = new Map<string, number>();
-  /** Task ID → when it ended. BOUNDED by the tasks that end within `staleMs`. */
+  /** Address → when its task ended. BOUNDED by the tasks that end within `staleMs`. */
   readonly #recent = new Map<string, number>();
-  #ids: readonly string[] = [];
+  #addresses: readonly string[] = [];
 
   constructor(store: Pick<Store, 'view'>, clock: Clock) {
     this.#store = store;
@@ -28,9 +28,9 @@ export class EndedTasks {
     store.view((tx) => this.#collect(tx));
   }
 
-  /** The same array as long as the tasks are the same. */
-  get ids(): readonly string[] {
-    return this.#ids;
+  /** As `NETWORK_ID ADDRESS`. It is the same array as long as they are the same. */
+  get addresses(): readonly string[] {
+    return this.#addresses;
   }
 
   /** A new session may be that of a new daemon, which does not own the records of the former one. */
@@ -52,35 +52,41 @@ export class EndedTasks {
 
   /** @returns whether the list may have changed. */
   #noticeTask(tx: ReadTransaction, { action, object: task, previous = task }: StoreEvent<'task'>): boolean {
-    if (!mayHaveRecords(previous)) return false;
-    const node = tx.get('node', task.nodeId);
+    if (!isOnNode(previous) && !isOnNode(task)) return false;
+    const addresses = addressesOf(previous);
+    if (action !== 'delete' && isAlive(task)) {
+      // A full network gives an address to the next task at once.
+      const reused = addressesOf(task).filter((address) => this.#recent.delete(address));
+      return reused.length > 0 || isSilent(tx.get('node', task.nodeId));
+    }
     const now = this.#clock.elapsed();
-    const isNewSession = now - (this.#sessions.get(task.nodeId) ?? Number.NEGATIVE_INFINITY) < staleMs;
-    // A task that was deleted or orphaned may still run, if its host answers.
+    // A task that was deleted or orphaned may still run, unless its host was silent.
     const isReported = !isAlive(task) && stateOf(task) !== TaskState.ORPHANED;
-    const wasListed = this.#ids.includes(task.id);
-    if (isReported ? isNewSession : wasListed && (action === 'delete' || !isAlive(task)))
-      this.#recent.set(task.id, now);
-    return this.#recent.has(task.id) || (node !== undefined && isSilent(node));
+    const isNewSession = now - (this.#sessions.get(task.nodeId) ?? Number.NEGATIVE_INFINITY) < staleMs;
+    const ended = isReported && isNewSession ? addresses : addresses.filter((each) => this.#addresses.includes(each));
+    for (const address of ended) this.#recent.set(address, now);
+    return ended.length > 0;
   }
 
   #collect(tx: ReadTransaction): void {
-    for (const [id, endedAt] of this.#recent) if (this.#clock.elapsed() - endedAt > staleMs) this.#recent.delete(id);
+    for (const [address, endedAt] of this.#recent)
+      if (this.#clock.elapsed() - endedAt > staleMs) this.#recent.delete(address);
     const givenUp = tx
       .list('node')
       .filter(isSilent)
-      .flatMap(({ id, status }) =>
-        // A task that nothing replaces keeps its connections through a short cut of the line.
-        tx
-          .tasksByNode(id)
-          .filter((task) => mayHaveRecords(task) && (!isWanted(task) || status?.message !== messages.hostGone)),
-      );
-    const ids = [...new Set([...this.#recent.keys(), ...givenUp.map(({ id }) => id)])].sort();
-    if (!isDeepStrictEqual(ids, this.#ids)) this.#ids = ids;
+      .flatMap(({ id, status }) => {
+        // A task that nothing replaces keeps its connections until the node has missed its heartbeats.
+        const isPatient = status?.message === messages.hostGone;
+        return tx.tasksByNode(id).filter((task) => isOnNode(task) && !(isPatient && isWanted(task)));
+      });
+    const addresses = [...new Set([...this.#recent.keys(), ...givenUp.flatMap(addressesOf)])].sort();
+    if (!isDeepStrictEqual(addresses, this.#addresses)) this.#addresses = addresses;
   }
 }
 
-const mayHaveRecords = (task: Task): boolean => isOnNode(task) && task.networks.length > 0;
+const addressesOf = ({ networks }: Task): string[] =>
+  networks.flatMap(({ network, addresses }) => addresses.map((address) => `${network?.id} ${address.split('/')[0]}`));
 
 /** Not even its kernel answers. */
-const isSilent = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN && !status.hostAnswers;
+const isSilent = (node: Node | undefined): boolean =>
+  node?.status?.state === NodeStatus_State.DOWN && !node.status.hostAnswers;

@@ -33,7 +33,7 @@ export class ServiceListFeed {
     this.#store = store;
     this.#ended = ended;
     const all = store.view((tx) => tx.list('service').flatMap((service) => listed(tx, service) ?? []));
-    this.#current = { services: new Map(all.map((service) => [service.id, service])), endedTasks: ended.ids };
+    this.#current = { services: new Map(all.map((service) => [service.id, service])), endedTasks: ended.addresses };
   }
 
   get current(): ServiceList {
@@ -55,8 +55,8 @@ export class ServiceListFeed {
       }
     });
     this.#ended.notice(events);
-    if (changed === undefined && this.#ended.ids === before.endedTasks) return false;
-    this.#current = { services: changed ?? before.services, endedTasks: this.#ended.ids };
+    if (changed === undefined && this.#ended.addresses === before.endedTasks) return false;
+    this.#current = { services: changed ?? before.services, endedTasks: this.#ended.addresses };
     return true;
   }
 }

@@ -1,0 +1,211 @@
+/** Connections wait for a service, and never for a dead task. The rules read the leader's store, and the kernels of the clients. */
+import type { Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
+import type { Host } from '../host.ts';
+import type { Container, Kernel } from '../kernel/kernel.ts';
+import type { Finding } from '../verdicts.ts';
+import type { Rule, World } from '../world.ts';
+import { isDown } from './grace.ts';
+
+const names = ['steady', 'web', 'db', 'cache', 'ledger'];
+/** The leader's word reaches a node within the first time. After a fault, a node may need the second for a new session. */
+const [newsMs, sessionMs] = [2_000, 20_000];
+/** Five seconds less than the default. */
+const waitMs = 25_000;
+const unheard = 'the client or the leader had a fault, so the client may not have heard';
+
+const servicesIn = (tx: ReadTransaction): Service[] => names.flatMap((name) => tx.findByName('service', name) ?? []);
+const virtualIpOf = ({ endpoint }: Service): string => endpoint?.virtualIps[0]?.addr.split('/')[0] ?? '';
+const addressOf = ({ namespace }: Container): string => namespace?.links[0]?.address ?? '';
+
+const clientsOf = (world: World): Container[] =>
+  world.running('client').filter(({ taskId }) => !world.unwanted.has(taskId));
+
+/** A message from the leader proves that the host has a session, until the next fault. */
+function canHear(world: World, host: Host): boolean {
+  const quietMs = Math.max(newsMs, Math.min(sessionMs, world.now - host.kernel.listedAt - 1));
+  const isLed = world.leader?.hasFault(quietMs) === false && world.leaderSince < world.now - quietMs;
+  return isLed && !host.hasFault(quietMs) && !world.lacksQuorum(newsMs);
+}
+
+/** Facts in the leader's store, and the hosts that have had the time to hear them. */
+class News {
+  readonly #world: World;
+  readonly #facts = new Map<string, { readonly since: number; readonly heardBy: Set<Host> }>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  set(facts: readonly string[]): void {
+    for (const fact of this.#facts.keys()) if (!facts.includes(fact)) this.#facts.delete(fact);
+    for (const fact of facts)
+      if (!this.#facts.has(fact)) this.#facts.set(fact, { since: this.#world.now, heardBy: new Set() });
+  }
+
+  /** Call it every second. A host forgets all when it is off. */
+  spread(): void {
+    for (const host of this.#world.hosts) {
+      const [hears, forgets] = [canHear(this.#world, host), host.troubledMs(1_000, 'host', 'left') > 0];
+      for (const [fact, { heardBy }] of this.#facts) {
+        if (forgets) heardBy.delete(host);
+        else if (hears && this.ageMs(fact) >= newsMs) heardBy.add(host);
+      }
+    }
+  }
+
+  /** @returns -1 unless it is a fact. */
+  ageMs(fact: string): number {
+    return this.#world.now - (this.#facts.get(fact)?.since ?? this.#world.now + 1);
+  }
+
+  isHeard(fact: string, host: Host): boolean {
+    return this.#facts.get(fact)?.heardBy.has(host) ?? false;
+  }
+}
+
+/** A case is a second in which a client's service has no task. */
+export function listedNames(world: World): Rule {
+  const news = new News(world);
+  const factOf = (service: Service): string => `${service.id} ${virtualIpOf(service)}`;
+  return {
+    committed: (_, { control }) => news.set(control.store.view(servicesIn).filter(virtualIpOf).map(factOf)),
+    restored: () => news.set([]),
+    everySecond() {
+      news.spread();
+      for (const service of world.read(servicesIn) ?? []) {
+        const [name = '', virtualIp] = [service.spec?.annotations?.name, virtualIpOf(service)];
+        if (news.ageMs(factOf(service)) < newsMs) continue;
+        for (const { namespace, kernel } of clientsOf(world)) {
+          // The simulated name server ends with its daemon.
+          if (!namespace?.resolve || namespace.virtualIps.get(virtualIp)?.length) continue;
+          const isLost = namespace.resolve(name).length === 0;
+          const excuse = !news.isHeard(factOf(service), world.hostOf(kernel)) && unheard;
+          world.judge('listed', isLost && `${kernel.machine.name} does not find ${name}`, excuse);
+        }
+      }
+    },
+  };
+}
+
+/** A case is a second, or a change of a client's virtual IPs, while one of them has no task. */
+export function waits(world: World): Rule {
+  const news = new News(world);
+  /** By host and virtual IP: when it lost its last task. */
+  const gaps = new Map<string, number>();
+
+  function outlookOf(tx: ReadTransaction, { id, spec }: Service): string[] {
+    if (spec?.mode.case === 'replicated' && spec.mode.value.replicas === 0n) return [`none ${id}`];
+    const tasks = tx.tasksByService(id);
+    const hasFailed = ({ status }: Task) => status?.state === TaskState.REJECTED || status?.container?.neverReady;
+    const isComing = ({ desiredState, nodeId, status }: Task): boolean =>
+      desiredState <= TaskState.RUNNING && (nodeId === '' ? !status?.err : !isDown(tx.get('node', nodeId)));
+    return tasks.some(isComing) && tasks.filter(hasFailed).length < 2 ? [`coming ${id}`] : [];
+  }
+
+  function judge(kernel: Kernel): void {
+    const [host, services] = [world.hostOf(kernel), world.read(servicesIn) ?? []];
+    for (const service of services) {
+      const [virtualIp, name] = [virtualIpOf(service), service.spec?.annotations?.name];
+      const key = `${host.name} ${virtualIp}`;
+      const spaces = [...kernel.namespaces.values()].filter(({ virtualIps }) => virtualIps.has(virtualIp));
+      if (spaces.some(({ virtualIps }) => virtualIps.get(virtualIp)?.length) || spaces.length === 0) gaps.delete(key);
+      else if (!gaps.has(key)) gaps.set(key, world.now);
+      const [since, client] = [gaps.get(key), clientsOf(world).find((each) => each.kernel === kernel)];
+      if (since === undefined || !client || host.troubledMs(0, 'away', 'restart', 'slow') > 0) continue;
+      const doesWait = client.namespace?.waiting.has(virtualIp) ?? false;
+      const [none, coming] = [`none ${service.id}`, `coming ${service.id}`];
+      // A node notices the end of a wait within two seconds.
+      if (news.ageMs(none) >= 2 * newsMs)
+        world.judge(
+          'waits',
+          doesWait && `${host.name} waits for ${name} with zero replicas`,
+          !canHear(world, host) && unheard,
+        );
+      if (news.ageMs(coming) >= newsMs && world.now - since < waitMs)
+        world.judge(
+          'waits',
+          !doesWait && `${host.name} refuses connections to ${name}`,
+          !news.isHeard(coming, host) && unheard,
+        );
+    }
+  }
+
+  return {
+    committed: (_, { control }) =>
+      news.set(control.store.view((tx) => servicesIn(tx).flatMap((each) => outlookOf(tx, each)))),
+    restored: () => news.set([]),
+    virtualIpsChanged: judge,
+    everySecond() {
+      news.spread();
+      for (const { kernel } of world.hosts) judge(kernel);
+    },
+  };
+}
+
+/** A case is a reset, or a client and a task that the leader knows to have ended in a power cut. */
+export function endedTasks(world: World): Rule {
+  const news = new News(world);
+  /** The last container with each address. */
+  const containers = new Map<string, Container>();
+  /** By task and client. */
+  const judged = new Set<string>();
+
+  function isKnown(tx: ReadTransaction, { taskId, kernel }: Container): boolean {
+    const task = tx.get('task', taskId);
+    const node = tx.get('node', task?.nodeId ?? '');
+    if (task === undefined || !kernel.cutShort.has(taskId)) return false;
+    const isReplaced = task.desiredState >= TaskState.SHUTDOWN && isDown(node) && !node?.status?.hostAnswers;
+    return isReplaced || (task.status?.state ?? 0) > TaskState.RUNNING;
+  }
+
+  function excuseOf(client: Host, { kernel }: Container, ageMs: number): Finding {
+    if (!canHear(world, client)) return unheard;
+    if (world.leaderSince > world.now - ageMs) return 'another manager leads, which has not heard the report';
+    const view = client.daemon?.view();
+    const isAlive = ({ address, state }: { address: string; state: string }): boolean =>
+      state !== 'dead' && view?.outerAddress(address.split(':')[0] ?? '') === kernel.machine.address;
+    return (
+      !kernel.machine.isOn && view?.report()?.peers.some(isAlive) && "the client's gossip has not lost the host yet"
+    );
+  }
+
+  return {
+    started: (container) => void containers.set(addressOf(container), container),
+    committed: (_, { control }) =>
+      news.set(
+        control.store.view((tx) => [...containers.values()].filter((each) => isKnown(tx, each))).map(({ id }) => id),
+      ),
+    restored: () => news.set([]),
+    tookForDead(kernel, address) {
+      const container = containers.get(address);
+      if (container === undefined) return;
+      const host = world.hostOf(container.kernel);
+      // The leader cannot tell a host that it does not reach from a dead one.
+      const isCutOff = world.hosts.some(
+        (each) =>
+          each.troubledMs(60_000, 'network', 'wire', 'host') > 0 && (each === host || world.managers().includes(each)),
+      );
+      const runs = container.state === 'running';
+      world.judge(
+        'ended',
+        runs && `${kernel.machine.name} resets the connections to ${container.name}, which runs`,
+        runs && isCutOff && 'its host or a manager was cut off, or had a new address',
+      );
+    },
+    everySecond() {
+      for (const [address, container] of containers) {
+        const ageMs = news.ageMs(container.id);
+        if (ageMs < newsMs || ageMs > sessionMs + 1_000) continue;
+        for (const { id, namespace, kernel } of clientsOf(world)) {
+          const excuse = excuseOf(world.hostOf(kernel), container, ageMs);
+          if (judged.has(container.id + id) || (excuse && ageMs <= sessionMs)) continue;
+          judged.add(container.id + id);
+          const isUsed = namespace?.virtualIps.values().some((tasks) => tasks.includes(address));
+          world.judge('ended', isUsed && `${kernel.machine.name} still leads to ${container.name}`, excuse);
+        }
+      }
+    },
+  };
+}

@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { challengeOf, segmentOf } from './segments.ts';
+
+const frameOf = (packet: Uint8Array): Buffer => Buffer.concat([Buffer.alloc(14), packet]);
+
+test('a segment keeps its ends, gets its checksum back, and loses the padding of its frame', () => {
+  for (const [source = '', destination = ''] of [
+    ['10.0.0.1', '192.0.2.7'],
+    ['fd00::1', '2001:db8::7'],
+  ]) {
+    const sent = challengeOf({ source, sourcePort: 80, destination, destinationPort: 40_000 });
+    const frame = Buffer.concat([frameOf(sent.packet), Buffer.alloc(6)]);
+    frame.writeUInt16BE(0x1234, frame.length - 10);
+    assert.deepEqual(segmentOf(frame), sent);
+  }
+});
+
+test('no frame makes the reader throw', () => {
+  const { packet } = challengeOf({ source: 'fd00::1', sourcePort: 1, destination: 'fd00::2', destinationPort: 2 });
+  const starts = fc.constantFrom(
+    Buffer.alloc(0),
+    packet.subarray(0, 7),
+    Buffer.from([0x45, 0, 0, 40, 0, 0, 0, 0, 64, 6]),
+  );
+  fc.assert(
+    fc.property(starts, fc.uint8Array({ maxLength: 80, size: 'max' }), (start, rest) => {
+      const frame = frameOf(Buffer.concat([start, rest]));
+      return (segmentOf(frame)?.packet.length ?? 0) <= frame.length;
+    }),
+  );
+});
