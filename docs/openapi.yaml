@@ -536,6 +536,42 @@ paths:
             application/vnd.docker.multiplexed-stream: {}
         default:
           $ref: "#/components/responses/Failure"
+  /skein/defaults/{release}:
+    get:
+      operationId: compareDefaults
+      summary: Compares the defaults of the swarm, or of a host outside of one, with those of a release
+      parameters:
+        - name: release
+          in: path
+          required: true
+          description: A release such as `0.4.0`, or `newest`, or `migrated`.
+          schema:
+            type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DefaultsDiff"
+        default:
+          $ref: "#/components/responses/Failure"
+    post:
+      operationId: adoptDefaults
+      summary: Adopts the defaults of a release
+      description: Nodes apply them after the answer. The comparison shows when all have.
+      parameters:
+        - name: release
+          in: path
+          required: true
+          description: A release such as `0.4.0`, or `newest`, or `migrated`.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/disks:
     get:
       operationId: listClusterDisks
@@ -2248,6 +2284,85 @@ components:
         Error:
           description: Why it has failed.
           type: string
+    DefaultChange:
+      type: object
+      required:
+        - Name
+        - From
+        - To
+        - Change
+        - Risk
+        - Nodes
+        - Concerns
+      properties:
+        Name:
+          type: string
+        From:
+          type: string
+        To:
+          type: string
+        Change:
+          type: string
+        Risk:
+          description: What it can delete or take away. May be empty.
+          type: string
+        Nodes:
+          description: Empty for a default of the swarm.
+          type: array
+          items:
+            type: string
+        Concerns:
+          description: The services, containers and disks that are known to notice it.
+          type: array
+          items:
+            type: string
+    DefaultsDiff:
+      type: object
+      required:
+        - Release
+        - Target
+        - Nodes
+        - Changes
+        - Kept
+        - Notes
+        - Failures
+      properties:
+        Release:
+          description: The release whose defaults the swarm has, or the host if it is in none.
+          type: string
+        Target:
+          type: string
+        Nodes:
+          type: array
+          items:
+            type: object
+            required:
+              - Node
+              - Release
+            properties:
+              Node:
+                type: string
+              Release:
+                type: string
+        Changes:
+          type: array
+          items:
+            $ref: "#/components/schemas/DefaultChange"
+        Kept:
+          description: Differences that stay, because the user has set the value.
+          type: array
+          items:
+            type: string
+        Notes:
+          description: Differences from a new cluster that only a change of a service ends.
+          type: array
+          items:
+            type: string
+        Failures:
+          description: Names each node that could not be asked, or could not apply its defaults.
+          type: array
+          items:
+            type: string
     Denial:
       description: Attempts from one client to one port that a policy rule does not allow.
       type: object

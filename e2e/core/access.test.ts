@@ -266,14 +266,14 @@ test('tools and roles', async (t) => {
   await t.test(
     'a host that has not chosen keeps its answers, and a change reaches the containers with docker.sock',
     async () => {
-      const root = (await script('node2', 'docker info -f {{.DockerRootDir}}')).trim();
+      await script('node1', `${skeinBinary} defaults adopt --force 0.3.0`);
       const restart = async (...flags: string[]) => {
         await cluster.lab.stopDaemon('node2', 'SIGTERM');
         await cluster.lab.startDaemon('node2', flags);
       };
       await script(
         'node2',
-        `rm ${root}/defaults-for-tools; docker run -d --name portal --stop-signal KILL -v /run/docker.sock:/api ubuntu sleep 9999`,
+        'docker run -d --name portal --stop-signal KILL -v /run/docker.sock:/api ubuntu sleep 9999',
       );
       const ask =
         'curl -s -m 20 --unix-socket /proc/$(docker inspect -f {{.State.Pid}} portal)/root/api http://a/skein/features';
@@ -290,6 +290,7 @@ test('tools and roles', async (t) => {
       await restart('--limit-docker-socket', '--report-as-docker');
       await untilItSays(/does not serve/);
       assert.match(await script('node2', 'docker info -f {{.ServerVersion}}'), /^29\./);
+      await script('node1', `${skeinBinary} defaults adopt --force`);
     },
   );
 

@@ -292,7 +292,11 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
   const upgrade = 'skein cluster upgrade --package skein.deb --backup before.tar <key';
   await interrupt(upgrade, 'node2: installing');
   const backup = await laptop.run('sha256sum before.tar');
-  assert.doesNotMatch(await exits(0, upgrade), /node1: installing/);
+  // As in a context that 0.3.0 has saved.
+  await laptop.run('sed -i s/SkeinManagers/Unknown/ .docker/contexts/meta/*/meta.json');
+  const resumed = await exits(0, upgrade);
+  assert.doesNotMatch(resumed, /node1: installing/);
+  assert.match(resumed, /"shop" now knows all managers.\nNew defaults are available: disk-cleanup, .*volumes/);
   assert.equal(await laptop.run('sha256sum before.tar'), backup);
   const version = (await laptop.run('skein --version')).trim().split(' ')[2];
   assert.deepEqual(await nodes('{{.EngineVersion}}'), [`node1 ${version}`, `node2 ${version}`]);

@@ -8,6 +8,7 @@ export type {
   ClusterPrune,
   ClusterVolumes,
   DataPathChange,
+  DefaultsDiff,
   DrainPlan,
   NodeDrain,
   Rebalancing,

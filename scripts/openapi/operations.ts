@@ -48,6 +48,7 @@ const query = (name: string, description: string, schema: Schema): Schema => ({
   schema,
 });
 const needed = (name: string, description: string): Schema => ({ ...query(name, description, text), required: true });
+const release = { ...id('A release such as `0.4.0`, or `newest`, or `migrated`.'), name: 'release' };
 const network = id('The name or ID of an overlay network.');
 
 export const operations: readonly Operation[] = [
@@ -229,6 +230,23 @@ export const operations: readonly Operation[] = [
       query('snapshot', 'Bytes to keep of each packet.', { type: 'integer', minimum: 1, maximum: 65_792 }),
     ],
     content: { 'application/vnd.docker.multiplexed-stream': {} },
+  },
+  {
+    id: 'compareDefaults',
+    route: 'GET /skein/defaults/{release}',
+    summary: 'Compares the defaults of the swarm, or of a host outside of one, with those of a release',
+    commands: ['defaults diff', 'defaults adopt', 'cluster upgrade'],
+    parameters: [release],
+    content: json('DefaultsDiff'),
+  },
+  {
+    id: 'adoptDefaults',
+    route: 'POST /skein/defaults/{release}',
+    summary: 'Adopts the defaults of a release',
+    description: 'Nodes apply them after the answer. The comparison shows when all have.',
+    commands: ['defaults adopt'],
+    parameters: [release],
+    status: 204,
   },
   {
     id: 'listClusterDisks',

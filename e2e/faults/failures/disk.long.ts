@@ -164,8 +164,8 @@ test('a node looks after its disk', { timeout: 1_200_000 }, async (t) => {
       const { exitCode, stderr } = await cluster.runAsync('node1', `skein system ${command}`);
       assert.deepEqual([exitCode, /node2 could not be asked/.test(stderr)], [1, true], stderr);
     }
-    await worker(`rm ${root}/new-installation`);
     await cluster.lab.startDaemon('node2');
+    await cluster.mustAsync('node1', 'skein defaults adopt --force 0.2.0');
     assert.match(await warnings(), /disk-cleanup.*log-rotation/);
     assert.match(await logOptions(), /^\{\}/);
     await configure('node2', { ...settings, 'disk-cleanup': false, 'log-rotation': true });

@@ -19,6 +19,7 @@ import { answer, type Client } from './answer.ts';
 import { RequestBody } from './body.ts';
 import { httpStatus, invalid } from './errors.ts';
 import { checkForwarded, limitedHeader, notLeaderHeader } from './leader.ts';
+import { serveDefaults } from './node-defaults.ts';
 import { serveDisk } from './node-disk.ts';
 import { serveRelays } from './relay.ts';
 import { apiVersion, createRouter, type Router } from './router.ts';
@@ -77,11 +78,12 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
   const { socketDescriptor: fd, socketPath: path } = options;
   await listen(servers[0] as Server, fd === undefined ? { path } : { fd }, failed);
   shareSocket(options.socketPath, options.socketGroup);
-  for (const [name, side] of Object.entries(options.sideSockets ?? {})) {
-    const server = dispatcher.createServer({ client: sideClient(name), isLenient: name === 'docker' });
+  const serveSide = async (name: string, side: number): Promise<void> => {
+    const server = dispatcher.createServer({ client: sideClient(options, name), isLenient: name === 'docker' });
     servers.push(server);
     await listen(server, { fd: side }, failed);
-  }
+  };
+  for (const [name, side] of Object.entries(options.sideSockets ?? {})) await serveSide(name, side);
   let port: number | undefined;
   for (const { host, port: wanted, tls } of options.tcp ?? []) {
     // Web pages have no client certificate.
@@ -108,6 +110,7 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
     relays.emit('connection', connection);
   });
   serveDisk(options);
+  serveDefaults(options);
   serveGrants(options);
   const stopEvents = publishClusterEvents(options);
   let closing: Promise<void> | undefined;
@@ -116,21 +119,21 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
     closing ??= dispatcher.close(servers);
     return closing;
   };
-  return { socketPath: options.socketPath, port, metricsPort, close, [Symbol.asyncDispose]: close };
+  return { socketPath: options.socketPath, port, metricsPort, serveSide, close, [Symbol.asyncDispose]: close };
 }
 
 /** Proxies such as Portainer pass on the routes that they do not know, whoever asks. */
-function refuseOwnRoutes({ path }: Route): void {
-  if (path.startsWith('/skein/'))
+function refuseOwnRoutes({ defaults }: Engine, { path }: Route): void {
+  if (path.startsWith('/skein/') && defaults.has('limit-docker-socket'))
     throw new SkeinError(
       'PermissionDenied',
       `docker.sock does not serve Skein's own routes, such as ${path}: use /run/skein.sock`,
     );
 }
 
-const sideClient = (name: string): Client =>
+const sideClient = (engine: Engine, name: string): Client =>
   name === 'docker'
-    ? { via: 'docker.sock', check: refuseOwnRoutes }
+    ? { via: 'docker.sock', check: (route) => refuseOwnRoutes(engine, route) }
     : { via: `${name}.sock`, role: { Role: 'read', Name: 'skein.socket', Logs: name === 'logs' } };
 
 class Dispatcher {

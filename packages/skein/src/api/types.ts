@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import type { PeerInfo } from '@skein/gossip';
+import type { DefaultName } from '../base/defaults.ts';
 import type { EventBus, Logger } from '../base/index.ts';
 import type { NodeNetworks } from '../net/local/index.ts';
 import type { OverlayDriver } from '../net/overlay/types.ts';
@@ -42,16 +43,12 @@ export interface HostFacts {
   readonly id: string;
   readonly hostname: string;
   readonly dataRoot: string;
-  /** Other programs get Docker's version, and the driver that cAdvisor needs. */
-  readonly reportsAsDocker?: boolean;
   /** `key=value` */
   readonly labels: readonly string[];
   readonly debug: boolean;
   readonly settings: EngineSettings;
   /** About the settings. */
   readonly warnings?: readonly string[];
-  /** 0.2.0, an earlier release or dockerd has run on this host before. */
-  readonly isUpgraded?: boolean;
   /** When the daemon started. */
   readonly started: Date;
 }
@@ -112,7 +109,7 @@ export interface EngineOptions {
   readonly tcp?: readonly TcpListener[];
   /** Where to serve metrics for Prometheus, without authentication. */
   readonly metrics?: { readonly host: string; readonly port: number } | undefined;
-  /** Listening descriptors: `docker` lacks Skein's own routes, and `read` and `logs` have the role `read`. */
+  /** Listening descriptors: `docker` may lack Skein's own routes, and `read` and `logs` have the role `read`. */
   readonly sideSockets?: Readonly<Partial<Record<'docker' | 'read' | 'logs', number>>>;
   /** How long a client may take to send the headers of a request; one minute by default. */
   readonly headersTimeoutMs?: number;
@@ -144,6 +141,14 @@ export interface EngineOptions {
   readonly logger: Logger;
   readonly version: ProductVersion;
   readonly host: HostFacts;
+  /** The defaults of this host. */
+  readonly defaults: {
+    readonly release: string;
+    has(name: DefaultName<'host'>): boolean;
+    chosen(name: DefaultName<'host'>): boolean | undefined;
+    adopt(release: string): Promise<void>;
+    problem(): Promise<string>;
+  };
   readonly diagnosis: Diagnosis;
   readonly usage: Pick<ClusterUsage, 'own' | 'report'>;
   readonly tracer: Pick<Tracer, 'trace'>;
@@ -171,6 +176,8 @@ export interface EngineServer extends AsyncDisposable {
   /** Port of the first TCP listener, if there is one. */
   readonly port: number | undefined;
   readonly metricsPort: number | undefined;
+  /** Serves a descriptor like those of `sideSockets`. */
+  serveSide(name: 'docker', fd: number): Promise<void>;
   /** Stops listening, ends streams, and resolves within a few seconds. Idempotent. */
   close(): Promise<void>;
 }

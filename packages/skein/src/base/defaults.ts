@@ -12,6 +12,8 @@ export interface Default {
   readonly change: string;
   /** What it can delete, or take away from a running tool. Users have to confirm that. */
   readonly risk?: string;
+  /** The words for off and on, if its setting has others. */
+  readonly words?: readonly [off: string, on: string];
   /** `skein migrate` leaves it on. */
   readonly isMigrated?: true;
 }
@@ -51,7 +53,7 @@ const table = [
     release: '0.4.0',
     scope: 'host',
     change: "/run/docker.sock serves only Docker's routes",
-    risk: 'A tool that calls routes below /skein there needs /run/skein.sock',
+    risk: 'A tool that calls routes below /skein there needs /run/skein.sock for its next connection',
     isMigrated: true,
   },
   {
@@ -63,6 +65,7 @@ const table = [
   },
   {
     name: 'volumes',
+    words: ['follow', 'wait'],
     release: '0.4.0',
     scope: 'swarm',
     change: 'A task waits for the node of its volumes, and is their only writer',
@@ -86,6 +89,10 @@ const table = [
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];
 
 export const defaults: readonly (Default & { readonly name: DefaultName })[] = table;
+
+export const hostDefaults = table.filter((row) => row.scope === 'host');
+export const swarmDefaults = table.filter((row) => row.scope === 'swarm');
+export const wordOf = ({ words = ['off', 'on'] }: Default, isOn: boolean): string => words[isOn ? 1 : 0];
 
 /** Stands in for a release on hosts and in swarms that came from dockerd. */
 export const migrated = 'migrated';

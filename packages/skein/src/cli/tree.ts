@@ -19,6 +19,12 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
     load: () => compose(),
   },
   { section: 'swarm', name: 'config', summary: 'Manage Swarm configs', load: () => objects('config') },
+  {
+    section: 'swarm',
+    name: 'defaults',
+    summary: 'Compare and adopt the defaults of a release',
+    load: () => defaults(),
+  },
   { section: 'swarm', name: 'node', summary: 'Manage Swarm nodes', load: () => node() },
   { section: 'swarm', name: 'policy', summary: 'Explain the policy between services', load: () => policy() },
   { section: 'swarm', name: 'secret', summary: 'Manage Swarm secrets', load: () => objects('secret') },
@@ -31,6 +37,7 @@ const cluster = async () => (await import('./commands/cluster/index.ts')).cluste
 const compose = async () => (await import('./commands/compose.ts')).composeCommands;
 const container = async () => (await import('./commands/container/index.ts')).containerCommands;
 const context = async () => (await import('./commands/context.ts')).contextCommands;
+const defaults = async () => (await import('./commands/defaults.ts')).defaultsCommands;
 const image = async () => {
   const [{ build }, { imageCommands }] = await Promise.all([
     import('./commands/build.ts'),

@@ -29,7 +29,7 @@ export async function openApi(
   { swarm, taskExecs, nodeVolumes, diagnosis, verdicts }: SwarmParts,
   { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
 ): Promise<void> {
-  const { parts, isPurge, settings, live, paths, layout, disk, stored, keeper, events, logger, log } = daemon;
+  const { parts, isPurge, settings, live, paths, layout, defaults, stored, keeper, events, logger, log } = daemon;
   const { socketPath, tcp } = listenAddresses(settings);
   const lab: LabControls = {
     pauseRepairs: (isPaused) => overlay.pauseRepairs(isPaused),
@@ -109,12 +109,11 @@ export async function openApi(
         return engineSettings(live.current);
       },
       get warnings() {
-        return disk.warnings();
+        return defaults.warnings();
       },
-      reportsAsDocker: daemon.reportsAsDocker,
-      isUpgraded: !disk.isNewInstallation,
       started: new Date(),
     },
+    defaults,
     diagnosis,
     usage: new ClusterUsage({
       queries: diagnosis.queries,
@@ -131,7 +130,7 @@ export async function openApi(
   if (isPurge) return;
   parts.use(
     new DiskCleaner({
-      isOn: () => disk.isOn('disk-cleanup'),
+      isOn: () => defaults.has('disk-cleanup'),
       space: async (what) => (await diskSpace(layout[what]).catch(ifCode('ENOENT'))) ?? diskSpace(paths.dataRoot),
       builder,
       images: runtime.images.spare,
@@ -141,22 +140,35 @@ export async function openApi(
     }),
   );
   await keeper.start();
-  if (usesDockerSocket(socketPath) && !daemon.limitsDockerSocket)
-    await linkDockerSocket(socketPath, dockerSocketPath, logger);
-  const sockets = [socketPath, ...keeper.sides.paths];
-  void renewSocketMounts(await runtime.list(), sockets, log('keeper'));
+  const renewMounts = async () =>
+    renewSocketMounts(await runtime.list(), [socketPath, ...keeper.sides.paths], log('keeper'));
+  // A socket of its own stays until the daemon stops. It serves all routes while the default is off.
+  const followLimit = async (): Promise<void> => {
+    if (!usesDockerSocket(socketPath) || keeper.sides.paths.includes(dockerSocketPath)) return;
+    const fd = await openLimitedSocket(daemon, socketPath);
+    if (fd === undefined) {
+      if (!defaults.has('limit-docker-socket')) await linkDockerSocket(socketPath, dockerSocketPath, logger);
+      return;
+    }
+    await engine.serveSide('docker', fd);
+    keeper.renew();
+    await renewMounts();
+  };
+  parts.use(await defaults.follow(followLimit));
+  void renewMounts().catch((err: unknown) => logger.warn({ err }, "cannot give containers the API's socket again"));
 }
 
 /** A daemon with an address of its own, perhaps the second one of this host, listens only there. */
 const usesDockerSocket = (socketPath: string): boolean => socketPath === defaultSocketPath;
 
-async function openSideSockets(
-  { keeper, paths, settings, limitsDockerSocket, logger }: DaemonProcess,
-  apiSocket: string,
-) {
-  const place = { apiSocket, group: settings.group, path: dockerSocketPath };
-  const docker =
-    limitsDockerSocket && usesDockerSocket(apiSocket) ? await openDockerSocket(keeper, place, logger) : undefined;
+async function openLimitedSocket({ keeper, settings, defaults, logger }: DaemonProcess, apiSocket: string) {
+  if (!defaults.has('limit-docker-socket') || !usesDockerSocket(apiSocket)) return undefined;
+  return await openDockerSocket(keeper, { apiSocket, group: settings.group, path: dockerSocketPath }, logger);
+}
+
+async function openSideSockets(daemon: DaemonProcess, apiSocket: string) {
+  const { keeper, paths } = daemon;
+  const docker = await openLimitedSocket(daemon, apiSocket);
   return {
     ...(docker !== undefined && { docker }),
     read: await openServiceSocket(keeper, paths.execRoot, 'read'),

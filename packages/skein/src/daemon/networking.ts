@@ -1,5 +1,4 @@
 /** Opens the parts that make up containers' networks, and adopts the networks of an earlier daemon. */
-import { existsSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { predefinedId } from '../api/index.ts';
@@ -18,7 +17,7 @@ import type { DaemonProcess } from './process.ts';
 export type Networking = Readonly<Awaited<ReturnType<typeof openNetworking>>>;
 
 export async function openNetworking(daemon: DaemonProcess) {
-  const { parts, settings, paths, layout, namespaceDirectory, events, log } = daemon;
+  const { parts, settings, paths, layout, namespaceDirectory, defaults, events, log } = daemon;
   const host = parts.use(NetworkNamespace.current());
   const logger = log('network');
   const separatesLinks = !settings['ip-forward-no-drop'];
@@ -30,7 +29,7 @@ export async function openNetworking(daemon: DaemonProcess) {
   const addressPools = settings['default-address-pools'];
   const shared = { hostFirewall, addressPools, nameservers: hostNameservers, events, logger };
   const fastPath = settings['fast-path'];
-  const cachesFlows = settings['flow-cache'] ?? existsSync(layout.newInstallation);
+  const cachesFlows = defaults.has('flow-cache');
   const overlay = parts.use(
     createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath, cachesFlows }),
   );
@@ -52,6 +51,11 @@ export async function openNetworking(daemon: DaemonProcess) {
   const balancer = parts.use(
     createLoadBalancer({ logger: log('balancer'), fastPath, cachesFlows, connectTime: await connectTime(daemon) }),
   );
+  const followFlowCache = (): void => {
+    overlay.setCachesFlows(defaults.has('flow-cache'));
+    balancer.flowCache.setOn(defaults.has('flow-cache'));
+  };
+  parts.use(await defaults.follow(followFlowCache));
   const namespaces = new ContainerNamespaces(namespaceDirectory);
   const defaultId = predefinedId({ host: { id: daemon.stored.engineId } }, 'bridge');
   const defaultNetwork = { address: settings.bip, mtu: settings.mtu };

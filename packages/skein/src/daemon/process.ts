@@ -1,13 +1,13 @@
 /** Everything that the daemon's parts share: settings, directories, stored state, log and events. */
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createAdjustableLogger, EventBus, explainFullDisks } from '../base/index.ts';
 import { layoutOf, lockDataRoot } from '../base/state/index.ts';
 import { type ConfigurationSource, readSettings } from './configuration/index.ts';
 import { preferDaemon } from './cpu-share.ts';
-import { DiskSettings, markIfNew } from './disk-settings.ts';
 import { dockerSocketPath } from './docker-socket.ts';
+import { HostDefaults, markIfNew } from './host-defaults.ts';
 import { IdleCollector } from './idle-collector.ts';
 import { Keeper } from './keeper/index.ts';
 import { listenAddresses } from './listen.ts';
@@ -63,13 +63,10 @@ export async function openProcess(
   const live = parts.use(new LiveSettings({ source, settings, events, logger: log('daemon'), engine, changed }));
   await (isPurge ? keeper.dismiss() : keeper.takeOver());
   if (purpose === 'serve') await prepareServiceSockets(keeper, paths.execRoot);
-  const isOn = (key: 'report-as-docker' | 'limit-docker-socket'): boolean =>
-    settings[key] ?? existsSync(layout.toolDefaults);
-  const forTools = { reportsAsDocker: isOn('report-as-docker'), limitsDockerSocket: isOn('limit-docker-socket') };
-  const disk = new DiskSettings(layout, live);
-  for (const warning of disk.warnings()) log('daemon').warn(warning);
+  const defaults = new HostDefaults(layout, live, log('daemon'));
+  for (const warning of defaults.warnings()) log('daemon').warn(warning);
   const use = purpose === 'stop-on-copy' ? undefined : new UseRecord(paths, settings.containerd ?? '', log('state'));
-  const places = { ...forTools, paths, layout, disk, use, namespaceDirectory: join(paths.execRoot, 'netns') };
+  const places = { paths, layout, defaults, use, namespaceDirectory: join(paths.execRoot, 'netns') };
   const stop = { isRestart: false };
   return { ...places, parts, isPurge, settings, live, stored, keeper, events, loop, logger, log, reportReady, stop };
 }

@@ -13,17 +13,7 @@ import type { DaemonProcess } from './process.ts';
 import type { SwarmParts } from './swarm.ts';
 import { registrySettings } from './translate.ts';
 
-export async function openRuntime({
-  parts,
-  paths,
-  layout,
-  live,
-  disk,
-  use,
-  events,
-  log,
-  reportsAsDocker,
-}: DaemonProcess) {
+export async function openRuntime({ parts, paths, layout, live, defaults, use, events, log }: DaemonProcess) {
   const { containerd, 'cgroup-parent': cgroupParent } = live.current;
   const runtime = await openContainerRuntime({
     stateDirectory: layout.containers,
@@ -33,7 +23,11 @@ export async function openRuntime({
     events,
     logger: log('container'),
     ...(cgroupParent ? { cgroupParent } : {}),
-    defaults: () => ({ ...live.defaults, rotatesLogs: disk.isOn('log-rotation'), hasDockerCgroups: reportsAsDocker }),
+    defaults: () => ({
+      ...live.defaults,
+      rotatesLogs: defaults.has('log-rotation'),
+      hasDockerCgroups: defaults.has('report-as-docker'),
+    }),
     registries: () => registrySettings(live.current),
     openDatagrams: (path) => new UnixDatagramClient(path),
   });
@@ -41,8 +35,14 @@ export async function openRuntime({
   use?.begin();
   parts.defer(async () => use?.end((await runtime.list()).filter(({ State }) => State.Running)));
   parts.defer(() => stopWithHost(runtime, live.defaults.stopTimeout, log('daemon')));
-  const ids = reportsAsDocker ? (await runtime.list()).map(({ Id }) => Id) : undefined;
-  if (ids) parts.use(keepLayerFiles(paths.dataRoot, ids, events, log('container')));
+  let layerFiles: Disposable | undefined;
+  parts.defer(() => layerFiles?.[Symbol.dispose]());
+  const followReport = async (): Promise<void> => {
+    const ids = defaults.has('report-as-docker') ? (await runtime.list()).map(({ Id }) => Id) : undefined;
+    layerFiles?.[Symbol.dispose]();
+    layerFiles = ids && keepLayerFiles(paths.dataRoot, ids, events, log('container'));
+  };
+  parts.use(await defaults.follow(followReport));
   return runtime;
 }
 

@@ -3,6 +3,7 @@ import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { collectAtSteadyGrowth } from '../base/host/garbage.ts';
 import { allowancePlugins } from '../base/index.ts';
+import { defaultsPlugin } from '../base/swarmkit/features.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../net/cluster/index.ts';
 import { hostRoutes } from '../net/links/index.ts';
 import { DiskSurvey, HostWatch } from '../observe/index.ts';
@@ -38,7 +39,7 @@ export async function openSwarm(
   networking: Networking,
   beforeLeaving: () => Promise<void>,
 ) {
-  const { parts, settings, log } = daemon;
+  const { parts, settings, defaults, keeper, log } = daemon;
   const { host, overlay, network, policy } = networking;
   const logger = log('executor');
   const attachments = new Attachments(logger);
@@ -55,7 +56,7 @@ export async function openSwarm(
       logger: log('host'),
     }),
   );
-  const cleansUp = (): boolean => daemon.disk.isOn('disk-cleanup');
+  const cleansUp = (): boolean => defaults.has('disk-cleanup');
   const survey = parts.use(new DiskSurvey({ dataRoot: daemon.paths.dataRoot, runtime, cleansUp }));
   const diagnosis = parts.use(
     new DaemonDiagnosis({
@@ -68,7 +69,8 @@ export async function openSwarm(
       survey,
       blocks: () => daemon.loop.blocks(),
       hasFullDockerSocket: () =>
-        settings['limit-docker-socket'] === undefined && isLinked(defaultSocketPath, dockerSocketPath),
+        !(defaults.chosen('limit-docker-socket') === false || defaults.has('limit-docker-socket')) &&
+        (isLinked(defaultSocketPath, dockerSocketPath) || keeper.sides.paths.includes(dockerSocketPath)),
       hang: () => readHang(daemon.paths.execRoot),
       logger: log('diagnosis'),
     }),
@@ -115,10 +117,12 @@ export async function openSwarm(
       engineLabels: () => labelsOf(daemon.live.current),
       morePlugins: () => [
         ...managerPlugins(),
+        defaultsPlugin(defaults.release),
         ...policyFeatures(),
         ...allowancePlugins(settings['service-devices'], settings['service-privileged']),
       ],
       hostNetwork: () => overlay.hostNetwork(addresses.dataPath),
+      adoptDefaults: (release) => defaults.adopt(release),
       genericResources,
       runtime,
       downloadImage: (image, signal) => downloads.download(image, signal),

@@ -1,13 +1,13 @@
 /** /skein/disks: the disks of all nodes. */
 import * as z from 'zod';
 import type { ClusterDisks, ClusterPrune, DiskSizes, Pruned } from '../../base/engine-api/index.ts';
-import { errorText, hasFeature, SkeinError, withTimeout } from '../../base/index.ts';
+import { hasFeature, SkeinError, withTimeout } from '../../base/index.ts';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
-import { naturalOrder } from '../../base/text/natural-order.ts';
 import { claimsIn } from '../../swarm/manager/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import { serviceContainers } from '../../tasks/image-sharing/index.ts';
+import { askAll } from '../ask-nodes.ts';
 import { invalid } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
 import { diskChannel, diskFrames, type PruneOrder } from '../node-disk.ts';
@@ -17,7 +17,6 @@ import { get, json, post } from '../reply.ts';
 import type { Call, Engine, Route } from '../types.ts';
 import { pruneNetworks } from './networks.ts';
 
-const nodesAtOnce = 16;
 const minutes = { measure: 2, prune: 30 } as const;
 
 const bytes = z.number();
@@ -93,28 +92,6 @@ const merge = (parts: z.infer<typeof prunedShape>): Pruned => ({
   SpaceReclaimed: parts.reduce((sum, part) => sum + (part.SpaceReclaimed ?? 0), 0),
   Failures: parts.flatMap((part) => part.Failures ?? []),
 });
-
-/** @returns the answers in the order of the nodes' names, and a line for each node without one. */
-async function askAll<Answer>({ swarm }: Engine, signal: AbortSignal, question: (node: Node) => Promise<Answer>) {
-  const { store } = swarm.control();
-  await swarm.managerGroup()?.current(signal);
-  const waiting = [...store.view((tx) => tx.list('node'))];
-  const Nodes: ({ Node: string; NodeID: string } & Answer)[] = [];
-  const Failures: string[] = [];
-  const work = async (): Promise<void> => {
-    for (let node = waiting.shift(); node; node = waiting.shift()) {
-      const name = node.description?.hostname || node.id;
-      try {
-        Nodes.push({ Node: name, NodeID: node.id, ...(await question(node)) });
-      } catch (error) {
-        signal.throwIfAborted();
-        Failures.push(`${name} could not be asked: ${errorText(error)}`);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: nodesAtOnce }, work));
-  return { Nodes: Nodes.sort((left, right) => naturalOrder(left.Node, right.Node)), Failures: Failures.sort() };
-}
 
 /** @param order undefined only measures. */
 async function ask<Answer>(

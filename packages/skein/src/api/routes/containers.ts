@@ -151,7 +151,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
     call.apiVersion,
   );
   // Tasks and existing containers are not checked: earlier releases have accepted them.
-  const bindWarnings = givenMounts(request.hostConfig).flatMap((mount) => checkBind(mount, engine.host));
+  const bindWarnings = givenMounts(request.hostConfig).flatMap((mount) => checkBind(mount, engine));
   const ofLabels = labelWarnings('standalone', call.query.get('name') ?? '', request.config.Labels);
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
@@ -169,13 +169,13 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
   return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...bindWarnings, ...ofLabels] }, 201);
 }
 
-/** Scripts for 0.2.0 may have a bind that dockerd refuses, so upgraded hosts accept it. @returns a warning then. */
-function checkBind(mount: MountSpec, { dataRoot, isUpgraded }: Engine['host']): string[] {
+/** Scripts for 0.2.0 may have a bind that dockerd refuses, so hosts with its defaults accept it. @returns a warning then. */
+function checkBind(mount: MountSpec, { host: { dataRoot }, defaults }: Engine): string[] {
   try {
     checkDataRootBind(mount, dataRoot);
     return [];
   } catch (error) {
-    if (!isUpgraded || !(error instanceof SkeinError)) throw error;
+    if (defaults.has('check-binds') || !(error instanceof SkeinError)) throw error;
     return [
       `the bind of ${mount.Source} with the propagation ${mount.BindOptions?.Propagation} can keep mounts in ${dataRoot} busy, and new installations refuse it: leave the propagation out, or use rslave`,
     ];

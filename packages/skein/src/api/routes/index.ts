@@ -7,6 +7,7 @@ import { clusterDiskRoutes } from './cluster-disks.ts';
 import { clusterVolumeRoutes } from './cluster-volumes.ts';
 import { containerFileRoutes } from './container-files.ts';
 import { containerRoutes } from './containers.ts';
+import { defaultsRoutes } from './defaults.ts';
 import { diagnosisRoutes } from './diagnosis.ts';
 import { execRoutes } from './exec.ts';
 import { imageRoutes } from './images.ts';
@@ -52,6 +53,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...clusterVolumeRoutes(engine),
     ...stackRoutes(engine),
     ...clusterDiskRoutes(engine),
+    ...defaultsRoutes(engine),
     ...diagnosisRoutes(engine),
     ...trafficRoutes(engine),
     ...policyRoutes(engine),

@@ -65,6 +65,7 @@ export class FakeControl {
       }),
       confirmUnlockKey: () => {},
       answerForTasks: () => {},
+      adoptDefaults: () => {},
       grants: () => create(ClusterSchema),
       grant: () => assert.fail('the fake keeps no grants'),
       revoke: () => assert.fail('the fake keeps no grants'),

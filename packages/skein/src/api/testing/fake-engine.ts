@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { releaseHas } from '../../base/defaults.ts';
 import { EventBus, SkeinError, silentLogger } from '../../base/index.ts';
 import type {
   EncryptionReport,
@@ -56,6 +57,14 @@ export const fakeDiagnosis: Diagnosis = {
 };
 
 /** A host whose disk is low on space. */
+export const fakeDefaults: EngineOptions['defaults'] = {
+  release: '0.3.0',
+  has: (name) => releaseHas('0.3.0', name),
+  chosen: () => undefined,
+  adopt: async () => {},
+  problem: async () => '',
+};
+
 export const fakeUsage: EngineOptions['usage'] = {
   own: async () => ({
     cpu: { count: 2, seconds: 12.5, busy: null },
@@ -203,6 +212,7 @@ class FakeNetworking {
       gatewayNetwork: () => this.gateway,
       inspect: () => [],
       pauseRepairs: () => {},
+      setCachesFlows: () => {},
       hostNetwork: () => ({ subnets: [], gatewaySubnet: '', mtu: 1500, wireguardMtu: 1440 }),
       hasIpv6: () => false,
       [Symbol.asyncDispose]: async () => {},
@@ -271,6 +281,7 @@ export class FakeEngine implements AsyncDisposable {
         settings: plainSettings,
         started: new Date(),
       },
+      defaults: fakeDefaults,
       diagnosis: fakeDiagnosis,
       usage: fakeUsage,
       traffic: fakeTraffic,

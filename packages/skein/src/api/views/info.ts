@@ -9,6 +9,7 @@ import { unlockKeyOf } from '../../swarm/manager/index.ts';
 import { clusterInfo } from '../convert/cluster.ts';
 import { apiVersion, minApiVersion } from '../router.ts';
 import type { Call, Engine, EngineSettings } from '../types.ts';
+import { defaultsInfo } from './defaults.ts';
 import { encryptionOptions } from './encryption.ts';
 import { readLimits, readMachine } from './host.ts';
 
@@ -21,10 +22,10 @@ const indexServer = 'https://index.docker.io/v1/';
 const dockerVersion = '29.0.0+skein';
 
 /** Skein's own command always gets Skein's version: `skein cluster` of every release waits for it. */
-export function reportedVersion({ host, version }: Engine, { headers }: Call): string {
+export function reportedVersion({ defaults, version }: Engine, { headers }: Call): string {
   const agent = headers['user-agent'];
   const isOwnClient = agent === undefined ? headers.host === 'skein' : agent === 'Skein-Client';
-  return host.reportsAsDocker && !isOwnClient ? dockerVersion : version.version;
+  return !isOwnClient && defaults.has('report-as-docker') ? dockerVersion : version.version;
 }
 
 export async function systemInfo(engine: Engine, eventListeners: number, reported: string): Promise<api.Info> {
@@ -35,6 +36,7 @@ export async function systemInfo(engine: Engine, eventListeners: number, reporte
   const ofSettings = host.warnings?.map((warning) => `WARNING: ${warning}`) ?? [];
   const ofKernel = bpfRefusals().map(({ consequence, reason }) => `WARNING: ${consequence}: ${reason}`);
   const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine), ...ofSettings, ...ofKernel];
+  const reportsAsDocker = engine.defaults.has('report-as-docker');
   const ownVersion: [string, string] = ['Skein', version.version];
   const commit = (id: string): api.Commit => ({ ID: id, Expected: id });
   return {
@@ -45,8 +47,8 @@ export async function systemInfo(engine: Engine, eventListeners: number, reporte
     ContainersStopped: facts.containers.stopped,
     Images: facts.images,
     // For `overlayfs`, cAdvisor would ask containerd about dockerd's containers.
-    Driver: host.reportsAsDocker ? 'skein' : facts.snapshotter,
-    DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1'], ...(host.reportsAsDocker ? [ownVersion] : [])],
+    Driver: reportsAsDocker ? 'skein' : facts.snapshotter,
+    DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1'], ...(reportsAsDocker ? [ownVersion] : [])],
     Plugins: {
       Volume: ['local', ...engine.runtime.volumes.pluginNames()],
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
@@ -103,6 +105,7 @@ export async function systemInfo(engine: Engine, eventListeners: number, reporte
       ],
     },
     CDISpecDirs: [...(settings.cdiDirectories ?? [])],
+    Defaults: defaultsInfo(engine),
     Warnings: warnings.length > 0 ? warnings : null,
   };
 }

@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import type { Grant, SwarmGrants } from './routes.ts';
 import type { DataPathChange } from './swarm.ts';
-import type { ClusterDisks, ClusterPrune } from './system.ts';
+import type { ClusterDisks, ClusterPrune, DefaultsDiff } from './system.ts';
 import type {
   ClusterVolume,
   ClusterVolumes,
@@ -77,6 +77,17 @@ const disks: z.ZodType<ClusterDisks> = object({
   Failures: texts,
 });
 const prune: z.ZodType<ClusterPrune> = object({ Nodes: z.array(node), NetworksDeleted: texts, Failures: texts });
+const defaults: z.ZodType<DefaultsDiff> = object({
+  Release: text,
+  Target: text,
+  Nodes: z.array(object({ Node: text, Release: text })),
+  Changes: z.array(
+    object({ Name: text, From: text, To: text, Change: text, Risk: text, Nodes: texts, Concerns: texts }),
+  ),
+  Kept: texts,
+  Notes: texts,
+  Failures: texts,
+});
 const grants: z.ZodType<SwarmGrants> = object({
   Grants: z.array(
     object({ Name: text, Key: text, Role: word<Grant['Role']>(), Logs: z.boolean(), Stacks: texts, Networks: texts }),
@@ -119,10 +130,11 @@ const shapes: Readonly<Record<string, z.ZodType>> = {
   'GET /skein/swarm/network': change,
   'POST /skein/swarm/network': started,
   'GET /skein/grants': grants,
+  'GET /skein/defaults/ID': defaults,
   'GET /skein/disks': disks,
   'POST /skein/disks/prune': prune,
 };
 
 /** @param route a method and a path. */
 export const shapeOf = (route: string): z.ZodType =>
-  shapes[route.replace(/\/(builds|moves|nodes|services)\/[^/]+/, '/$1/ID')] ?? z.unknown();
+  shapes[route.replace(/\/(builds|defaults|moves|nodes|services)\/[^/]+/, '/$1/ID')] ?? z.unknown();

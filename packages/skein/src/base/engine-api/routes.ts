@@ -14,7 +14,7 @@ import type {
   SwarmNode,
   SwarmSpec,
 } from './swarm.ts';
-import type { ClusterDisks, ClusterPrune, DiskUsage, Info, Pruned, Version } from './system.ts';
+import type { ClusterDisks, ClusterPrune, DefaultsDiff, DiskUsage, Info, Pruned, Version } from './system.ts';
 import type {
   ClusterVolumes,
   DrainPlan,
@@ -42,6 +42,7 @@ export interface ObjectRoutes {
   '/skein/grants': SwarmGrants;
   '/skein/volumes': ClusterVolumes;
   [path: `/skein/builds/${string}`]: Sparse<BuildResult>;
+  [path: `/skein/defaults/${string}`]: DefaultsDiff;
   [path: `/skein/volumes/moves/${string}`]: VolumeMove;
   [path: `/skein/nodes/${string}/drain`]: DrainPlan;
   [path: `/skein/nodes/${string}/drain/progress`]: NodeDrain;
@@ -126,6 +127,7 @@ export interface PostRoutes {
   '/skein/grants/revoke': Post<{ Name: string; Keys: string[] }>;
   '/skein/swarm/remote-containers': Post<{ Enabled: boolean }>;
   '/skein/volumes/default': Post<{ Default: string }>;
+  [path: `/skein/defaults/${string}`]: Post<never>;
   '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: VolumeCheck };
   '/skein/swarm/network': CheckedPost<
     { DataPath: string; DataPathPort: number; AddAddrPools: string[] },

@@ -78,3 +78,14 @@ export const scopePlugin = (name: string, scope: VolumeScope): Plugin => ({
   type: pluginType,
   name: `${scope}-volumes-of-${name}`,
 });
+
+const defaultsPrefix = 'defaults-of-';
+
+/** Says the release whose defaults the host has. */
+export const defaultsPlugin = (release: string): Plugin => ({ type: pluginType, name: defaultsPrefix + release });
+
+/** @returns undefined for dockerd, and for releases before 0.5.0. */
+export const announcedDefaults = ({ description }: DescribedNode): string | undefined =>
+  description?.engine?.plugins
+    .find(({ type, name }) => type === pluginType && name.startsWith(defaultsPrefix))
+    ?.name.slice(defaultsPrefix.length);

@@ -1,6 +1,6 @@
 /** The daemon's side: it takes the API's socket from the former keeper, and keeps one of its own ready. */
 
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, lstatSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
@@ -59,6 +59,7 @@ export class Keeper implements Disposable {
   /** Whether the socket's file has no keeper yet that would remove it. */
   #isSocketNew = false;
   #link: Socket | undefined;
+  #child: ChildProcess | undefined;
   #restart: NodeJS.Timeout | undefined;
   #failures = 0;
   #isLeaving = false;
@@ -125,6 +126,16 @@ export class Keeper implements Disposable {
     this.#former?.[Symbol.dispose]();
     // A keeper that has followed the gossip leaves its copy of the networks' state.
     rmSync(keeperFiles(this.#options.execRoot).overlayState, { recursive: true, force: true });
+  }
+
+  /** Replaces the waiting keeper, which holds only the sockets that were open when it started. */
+  renew(): void {
+    if (this.#isLeaving) return;
+    // It would take the end of its link for the daemon's death.
+    this.#child?.removeAllListeners('exit').kill('SIGKILL');
+    this.#link?.destroy();
+    clearTimeout(this.#restart);
+    this.#keepRunning();
   }
 
   /**
@@ -211,6 +222,7 @@ export class Keeper implements Disposable {
       child.kill('SIGKILL');
       throw error;
     }
+    this.#child = child;
     child.once('exit', (code, signal) => ended(`it exited with ${signal ?? code}`));
     // The exit reports a broken link.
     this.#link = (child.stdio.at(descriptors.parent) as Socket).on('error', () => undefined).unref();

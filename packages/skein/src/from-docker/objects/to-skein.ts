@@ -23,7 +23,7 @@ export async function copyImages(move: Move): Promise<void> {
   const inventory = await readInventory(move.dockerd, { sizes: false });
   const [conflict] = checkNames(move, inventory, await readInventory(move.skeind, { sizes: false }));
   if (conflict) throw new SkeinError('Conflict', conflict.text);
-  // The host's containers and images keep dockerd's defaults.
+  // The host's containers and images keep dockerd's defaults: this makes its release `migrated`.
   removeDurably(layoutOf(move.skeinRoot).newInstallation);
   await streamImages(transfer, inventory.images, !inventory.usesContainerdStore);
   await nameImages(transfer, inventory.images);

@@ -24,7 +24,7 @@ export interface FlowCacheOptions {
 type Caller = 'mesh' | 'containers';
 
 export class FlowCache implements Disposable {
-  readonly #options: FlowCacheOptions;
+  #options: FlowCacheOptions;
   /** IDs of containers. BOUNDED by the containers of this host. */
   readonly #followed = new Map<Caller, readonly string[]>();
   /** Indices of the links with this daemon's programs. BOUNDED by the host's links. */
@@ -32,11 +32,12 @@ export class FlowCache implements Disposable {
   #inherited: BpfMap | undefined;
   #programs: CachePrograms | undefined;
   #refusal: string | undefined;
+  #isWanted: boolean;
 
   /** Takes over the connections of an earlier daemon, also if the cache is off now: conntrack depends on the programs. */
   constructor(options: FlowCacheOptions) {
     this.#options = { ...options, isOn: options.isOn && options.fastPath !== 'off' };
-    if (options.isOn && !this.#options.isOn) this.#refusal = '--fast-path=off';
+    this.#isWanted = options.isOn;
     this.#try(() => {
       const links = this.#linksWithPrograms();
       this.#inherited = links
@@ -51,7 +52,18 @@ export class FlowCache implements Disposable {
   /** `on`, or `off` with a reason unless that is the setting. */
   get status(): string {
     if (this.#refusal !== undefined) return `off (${this.#refusal})`;
-    return this.#options.isOn ? 'on' : 'off';
+    if (this.#options.isOn) return 'on';
+    return this.#isWanted ? 'off (--fast-path=off)' : 'off';
+  }
+
+  /** When it is off, the programs stay and look after the connections that they have. */
+  setOn(isWanted: boolean): void {
+    if (isWanted === this.#isWanted) return;
+    const isOn = isWanted && this.#options.fastPath !== 'off';
+    this.#programs?.setOn(isOn);
+    this.#options = { ...this.#options, isOn };
+    this.#isWanted = isWanted;
+    this.findLinks();
   }
 
   /** Whether packets can bypass the firewall now. */

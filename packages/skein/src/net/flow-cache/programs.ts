@@ -34,7 +34,8 @@ export interface CacheSettings {
 }
 
 export class CachePrograms implements Disposable {
-  readonly #settings: CacheSettings;
+  #settings: CacheSettings;
+  readonly #otherSettings: BpfMap[] = [];
   readonly #opened: DisposableStack;
   readonly #programs: Readonly<Record<'arrive' | 'toUplink' | 'toPort', BpfProgram>>;
   readonly #portSettings: BpfMap;
@@ -65,6 +66,7 @@ export class CachePrograms implements Disposable {
     this.#portSettings = create('settings');
     const load = (name: string, own = create('settings')): BpfProgram => {
       this.#writeSettings(own, 0);
+      if (own !== this.#portSettings) this.#otherSettings.push(own);
       const maps = new Map<string, BpfMap | BpfRingBuffer>([
         ...others,
         ...Object.entries({ flows, settings: own, requests }),
@@ -92,6 +94,12 @@ export class CachePrograms implements Disposable {
   /** @param index of the port of the mesh's entrance, or 0. */
   setEntrance(index: number): void {
     this.#writeSettings(this.#portSettings, index);
+  }
+
+  /** Forgets the entrance. */
+  setOn(isOn: boolean): void {
+    this.#settings = { ...this.#settings, isOn };
+    for (const map of [this.#portSettings, ...this.#otherSettings]) this.#writeSettings(map, 0);
   }
 
   #writeSettings(map: BpfMap, entrance: number): void {

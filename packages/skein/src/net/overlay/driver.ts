@@ -118,6 +118,10 @@ class Driver implements OverlayDriver {
     return this.#host.fastPath.status;
   }
 
+  setCachesFlows(isOn: boolean): void {
+    this.#host.fastPath.setCachesFlows?.(isOn);
+  }
+
   async adopt(containerIds: ReadonlySet<string>, members: ReadonlyMap<string, Member> = new Map()): Promise<void> {
     await this.#queue.run(async () => {
       await this.#host.enforcement.whileAdopting(() => this.#containers.adopt(containerIds, members));

@@ -329,6 +329,8 @@ export interface OverlayDriver extends AsyncDisposable {
   createGateway(request: NodeNetworkCreate): Promise<string>;
   /** Does nothing if there is no docker_gwbridge. @throws SkeinError PermissionDenied if containers or the swarm need it. */
   removeGateway(): Promise<void>;
+  /** Changes the option `cachesFlows`. */
+  setCachesFlows(isOn: boolean): void;
   /** Stops repairing forwarding rows that other programs change, or repairs all. For labs. */
   pauseRepairs(isPaused: boolean): void;
   /** Compares the kernel's forwarding rows with the peer records, for diagnosis. Writes only what is due anyway. */

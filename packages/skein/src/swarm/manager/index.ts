@@ -8,7 +8,7 @@ export { NotLeader } from '../store/index.ts';
 export { defaultAddressPools } from './allocator/index.ts';
 export { checkedAuthority } from './ca/index.ts';
 export { healthDurations, isNoOptions } from './comparable-spec.ts';
-export { hasDefault } from './defaults.ts';
+export { defaultsRelease, hasDefault, isChosen } from './defaults.ts';
 export { isNotPromoted, joinMetadata, managerPlugins, notPromoted } from './group/index.ts';
 export type { LocalRoute } from './loops.ts';
 export { Manager, type NewClusterOptions } from './manager.ts';
@@ -19,5 +19,6 @@ export { hasFinished, imagePinOf, isAlive, isOnNode, isSameTemplate, isWanted } 
 export type { Control } from './types.ts';
 export { unlockKeyOf, withKnownKey } from './unlock-key.ts';
 export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';
+export { followsVolumesDefault, mountsOf, serviceName } from './volumes/data.ts';
 export { isPrunable } from './volumes/needs.ts';
 export { type WireguardOffer, wireguardMetadata } from './wireguard.ts';

@@ -68,6 +68,8 @@ export interface Control {
 
   /** Sets whether managers answer requests about the containers of other nodes' tasks. */
   answerForTasks(isOn: boolean): void;
+  /** Gives the swarm and all its nodes the defaults of a release. */
+  adoptDefaults(release: string): void;
 
   grants(): Grants;
   /** Replaces the grant of that name, and revokes its former key. @throws SkeinError Conflict if another one has the key. */

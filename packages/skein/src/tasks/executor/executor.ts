@@ -63,6 +63,8 @@ export interface ContainerExecutorOptions {
   readonly engineLabels: () => Readonly<Record<string, string>>;
   /** @returns plugins that say what else this engine can do. */
   readonly morePlugins: () => readonly { readonly type: string; readonly name: string }[];
+  /** Gives the host the swarm's defaults. */
+  readonly adoptDefaults?: (release: string) => Promise<void>;
   /** @returns what new overlay networks have to fit. */
   readonly hostNetwork?: () => HostNetwork;
   /** Resources of this host that services can reserve. */
@@ -148,6 +150,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       network && address && isOverlay(network) ? [{ network: overlayNetworkOf(network), address }] : [],
     );
     await this.#options.cluster.configure(node, attachments);
+    if (node.defaultsRelease) await this.#options.adoptDefaults?.(node.defaultsRelease);
   }
 
   async setManagers(managers: readonly WeightedPeer[]): Promise<void> {

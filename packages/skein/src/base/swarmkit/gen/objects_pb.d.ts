@@ -126,6 +126,13 @@ export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
    * @generated from field: docker.swarmkit.v1.NodeDrain drain = 1002;
    */
   drain?: NodeDrain | undefined;
+
+  /**
+   * Skein's own: the release whose defaults the host has to take. Empty if it keeps its own.
+   *
+   * @generated from field: string defaults_release = 1011;
+   */
+  defaultsRelease: string;
 };
 
 /**
@@ -859,6 +866,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
    * @generated from field: string defaults_release = 1011;
    */
   defaultsRelease: string;
+
+  /**
+   * Skein's own: the names of the defaults whose value the user has set.
+   *
+   * @generated from field: repeated string chosen_defaults = 1012;
+   */
+  chosenDefaults: string[];
 
   /**
    * Skein's own: as DataPath.mtu.

@@ -1,7 +1,7 @@
 /** The context that leads to a cluster's manager. */
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
 import { asObject, asText } from '../../../base/text/json.ts';
-import { ContextStore, dockerEndpoint } from '../../client/contexts.ts';
+import { ContextStore, defaultContext, dockerEndpoint } from '../../client/contexts.ts';
 import { managersAmong } from '../../client/managers.ts';
 import { currentContext, saveChoice } from '../../client/target.ts';
 import type { Context } from '../../command/command.ts';
@@ -35,6 +35,16 @@ export function saveContext(
   out.write(`The current context is now "${name}", which leads to ${url}\n`);
   if (currentContext(environment) !== name)
     err.write(`Warning: a variable such as DOCKER_HOST overrides it. Unset the variable, or use --context ${name}.\n`);
+}
+
+/** Contexts of releases before 0.4.0 know one manager. One that was made by hand may be meant for that host, and stays. */
+export function teachManagers({ environment, out }: Context, nodes: readonly SwarmNode[]): void {
+  const [store, name] = [new ContextStore(environment), currentContext(environment)];
+  if (name === defaultContext || store.managers(name)) return;
+  const metadata = store.metadata(name);
+  if (asObject(metadata.Metadata).Description !== description) return;
+  store.saveManagers(name, managersAmong(nodes, dockerEndpoint(metadata).host));
+  out.write(`The context "${name}" now knows all managers.\n`);
 }
 
 /**

@@ -8,6 +8,7 @@ import { sshLabel } from '../../client/managers.ts';
 import { settingsPath } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
+import { readDiff } from '../defaults.ts';
 import { reportText } from '../doctor.ts';
 import { saveBackup } from '../swarm/backup.ts';
 import { readUnlockKey } from '../swarm/lock.ts';
@@ -20,6 +21,7 @@ import { type Existing, lockedObstacle, nodeOf, readSwarm } from './join-plan.ts
 import { packageFor, packagesFor } from './packages.ts';
 import { announce, examine, failuresIn, HostLines, refuse, resumably, settledReport } from './report.ts';
 import { addressObstacle, isManager, nameOf, problemOf, sshOf, upgradeOrder } from './roles.ts';
+import { teachManagers } from './saved-context.ts';
 import { allOf, Server } from './server.ts';
 import { type Surveyed, surveyAll } from './survey.ts';
 
@@ -76,7 +78,10 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     ...doctorObstacles(report),
   ];
   if (!announce(context, { steps, notes: [], obstacles }, isDryRun)) return;
-  if (due.length === 0) return void out.write(`All hosts run Skein ${version} already.\n`);
+  if (due.length === 0) {
+    out.write(`All hosts run Skein ${version} already.\n`);
+    return await finish(context, manager, existing);
+  }
   const unlockKey = await unlockKeyOf(context, existing);
   await resumably(context, async () => {
     if (!options.backup) mkdirSync(dirname(backup), { recursive: true, mode: 0o700 });
@@ -92,6 +97,20 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     }
   });
   out.write(`${reportText(report)}All hosts run Skein ${version}.\n`);
+  await finish(context, manager, existing);
+}
+
+/** An upgrade changes no default, so this names the new ones. */
+async function finish(context: Context, manager: Daemon, { nodes }: Existing): Promise<void> {
+  teachManagers(context, nodes);
+  // The manager's restart has ended the connection.
+  manager[Symbol.dispose]();
+  const diff = await manager.ask(readDiff).catch((error: unknown) => {
+    if (!(error instanceof CommandError)) throw error;
+    return void context.err.write(`Warning: cannot look for new defaults: ${error.message}\n`);
+  });
+  const names = diff?.Changes.map(({ Name }) => Name).join(', ');
+  if (names) context.out.write(`New defaults are available: ${names}. See "${program} defaults diff".\n`);
 }
 
 function identityObstacles(host: Surveyed, expected: readonly SwarmNode[]): string[] {

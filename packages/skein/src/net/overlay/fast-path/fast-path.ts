@@ -43,7 +43,7 @@ class KernelFastPath implements FastPath {
   readonly #host: NetworkNamespace;
   readonly #programs: HostPrograms;
   readonly #logger: Logger;
-  readonly #opensMesh: boolean;
+  #opensMesh: boolean;
   /** By network ID. BOUNDED by the networks of this host's containers. */
   readonly #networks = new Map<string, NetworkPath>();
   readonly #policies: HostPolicies;
@@ -84,6 +84,11 @@ class KernelFastPath implements FastPath {
     } catch (error) {
       this.#giveUp(plan.networkId, error);
     }
+  }
+
+  setCachesFlows(isOn: boolean): void {
+    this.#opensMesh = isOn;
+    if (this.#tunnel && this.#networks.size > 0) this.#followUnderlay(this.#tunnel);
   }
 
   largestSegment(vtep: string): number {
@@ -156,7 +161,7 @@ class KernelFastPath implements FastPath {
   }
 
   /** Configures the link that has the VTEP's address, and detaches from the one that had it before. */
-  #followUnderlay({ vtep, dataPathPort }: NetworkPlan): number | undefined {
+  #followUnderlay({ vtep, dataPathPort }: TunnelEnd): number | undefined {
     const link = underlayLink(this.#host, vtep);
     if (this.#underlay !== link) this.#leaveUnderlay();
     this.#underlay = link;

@@ -31,6 +31,8 @@ export interface NetworkPlan {
 export interface FastPath extends Disposable {
   /** How the programs are attached, or why there are none: 'tcx', 'tcx, off to 10.0.0.2 (…)', 'off (--fast-path=off)'. */
   readonly status: string;
+  /** Follows a change of the flow cache's setting. */
+  setCachesFlows?(isOn: boolean): void;
   /** Whether this host accepts tunnel packets of more than 64 KB, whose length fields are 0. */
   readonly takesLargeSegments: boolean;
   /** @returns the maximum size in bytes of containers' TCP segments, according to the link that has the VTEP. */

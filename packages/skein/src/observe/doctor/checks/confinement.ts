@@ -51,7 +51,7 @@ function ownRoutes(hostname: string, names: readonly string[]): Finding {
     severity: 'warn',
     subject: `${hostname}: docker.sock serves Skein's own routes to ${[...new Set(names)].join(', ')}`,
     affects: "a proxy such as Portainer passes them on unchecked, so its users could get the swarm's secrets",
-    remedy: `on ${hostname}, set "limit-docker-socket" to true in daemon.json and restart skeind, or to false to end this warning`,
+    remedy: `run "skein defaults adopt". Or on ${hostname}, set "limit-docker-socket" to true in daemon.json and restart skeind, or to false to end this warning`,
   };
 }
 

@@ -10,7 +10,7 @@ import {
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
-import { hasDefault } from '../defaults.ts';
+import { choose, hasDefault } from '../defaults.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
 import { assignCopy } from '../volumes/assignment.ts';
@@ -78,11 +78,7 @@ export class VolumeControl implements VolumeRequests {
   }
 
   setDefault(policy: api.ClusterVolumes['Default']): void {
-    this.#store.update((tx) => {
-      const [cluster] = tx.list('cluster');
-      const waitsForVolumes = policy === 'wait';
-      if (cluster && cluster.waitsForVolumes !== waitsForVolumes) tx.update('cluster', { ...cluster, waitsForVolumes });
-    });
+    this.#store.update((tx) => choose(tx, 'volumes', policy === 'wait'));
   }
 
   async locate(volume: string, flag: string, signal: AbortSignal): Promise<string> {

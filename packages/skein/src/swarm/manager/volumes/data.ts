@@ -127,3 +127,10 @@ export function hasData(tx: ReadTransaction, task: Task): boolean {
   const slot = slotSpecOf(tx, task);
   return slot !== undefined && mountedBy(tx, slot).some(({ kind }) => kind !== Kind.FREE);
 }
+
+/** @returns whether the service has data, and no label that overrides the swarm's default. */
+export function followsVolumesDefault(tx: ReadTransaction, service: Service): boolean {
+  const labels = service.spec?.annotations?.labels;
+  if (!isMovable(service) || volumePolicyOf(labels, true) === volumePolicyOf(labels, false)) return false;
+  return mountedBy(tx, { service, slot: 1n, spec: service.spec?.task }).length > 0;
+}
