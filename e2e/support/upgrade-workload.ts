@@ -26,10 +26,10 @@ docker exec bridged sh -c 'echo in-a-volume >/data/file'
 docker exec stopped sh -c 'echo anonymous >/anonymous/file; echo in-the-root >/file'
 docker stop stopped`;
 
-export async function startWorkload(cluster: Cluster): Promise<void> {
+export async function startWorkload(cluster: Cluster, hosts = cluster.lab.hosts()): Promise<void> {
   shell(cluster, 'node1', inSwarm);
-  for (const { name } of cluster.lab.hosts()) shell(cluster, name, onHost);
-  for (const { name } of cluster.lab.hosts()) await assertServes(cluster, name);
+  for (const { name } of hosts) shell(cluster, name, onHost);
+  for (const { name } of hosts) await assertServes(cluster, name);
 }
 
 const addressOf = (cluster: Cluster, host: string): string =>

@@ -69,7 +69,7 @@ export const areas: Readonly<Record<string, Area>> = {
     tests: words(`core/lifecycle core/swarm core/compose-project core/plugins dockerd/clients dockerd/compose-runs
       dockerd/interop- faults/application faults/backups-guide faults/database faults/dead-daemon faults/leftovers
       faults/managers faults/many-containers faults/nemesis. faults/real-stack faults/state failures/healthy failures/tasks
-      upgrade/from-`),
+      upgrade/defaults upgrade/from-`),
   },
   schedules: {
     sources: skein('swarm/manager/cron/ swarm/spec/schedule'),
@@ -82,7 +82,7 @@ export const areas: Readonly<Record<string, Area>> = {
     tests:
       words(`core/swarm core/laptop dockerd/interop- dockerd/migrate-files faults/backups-guide faults/busy faults/database
       faults/five-managers faults/managers faults/nemesis faults/real-stack faults/restart-together faults/state
-      failures/managers upgrade/from- vm/cluster. vm/power-install`),
+      failures/managers upgrade/defaults upgrade/from- vm/cluster. vm/power-install`),
   },
   gossip: {
     sources: ['packages/gossip/', ...skein('net/cluster/')],
@@ -107,7 +107,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein('net/balancer/ net/flow-cache/'),
     tests: words(`core/balancing core/hosts core/uncached dockerd/beside-dockerd dockerd/clients dockerd/interop-dockerd
       dockerd/interop-skein dockerd/trace faults/application faults/by-name faults/dead-daemon faults/leftovers faults/real-stack
-      faults/waiting failures/connections failures/healthy upgrade/from- upgrade/neighbours vm/ipvs vm/kernel vm/oldest-kernel`),
+      failures/connections failures/healthy upgrade/defaults upgrade/from- upgrade/neighbours vm/ipvs vm/kernel vm/oldest-kernel`),
   },
   names: {
     sources: skein('net/discovery/'),
@@ -131,12 +131,12 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein('api/'),
     tests: words(`core/containers core/laptop core/lifecycle core/reach core/swarm core/tools dockerd/clients
       dockerd/compose-runs dockerd/hosts-conventions dockerd/image-requests dockerd/interop-skein dockerd/migrate-files
-      dockerd/plugins faults/flood faults/managers. upgrade/earlier-command upgrade/from- vm/tutorial`),
+      dockerd/plugins faults/flood faults/managers. upgrade/defaults upgrade/earlier-command upgrade/from- vm/tutorial`),
   },
   command: {
     sources: skein('cli/'),
     tests: words(`core/compose-project core/lab core/laptop core/lifecycle core/reach core/swarm dockerd/daemon-json
-      faults/backups-guide faults/managers-guide failures/disk upgrade/packages vm/cluster. vm/tutorial`),
+      faults/backups-guide faults/managers-guide failures/disk upgrade/packages upgrade/defaults vm/cluster. vm/tutorial`),
   },
   compose: {
     sources:
