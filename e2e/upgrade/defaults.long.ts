@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import type { AccessRequest } from '../../packages/skein/src/base/engine-api/index.ts';
+import { callAs } from '../core/access/client.ts';
 import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
 import { commandsOf } from '../support/guide.ts';
 import { assertNoFailure, summary, underLoad } from '../support/under-load.ts';
@@ -120,9 +122,12 @@ test('an upgraded swarm adopts the newest defaults', async (context) => {
     );
     assert.match(shown, /^volumes: follow -> wait\n.*\n.*\n {2}Concerns: db$/m);
     assert.equal((await run('node1', `echo n | ${adopt}`)).exitCode, 1);
-    const request = "printf 'POST /skein/defaults/newest HTTP/1.0\\r\\n\\r\\n' | skein system dial-stdio";
-    for (const role of ['read', 'deploy --stack shop'])
-      assert.match(await must('node1', `${request} --name ci --role ${role}`), /^HTTP\S+ 403/);
+    const roles: AccessRequest[] = [
+      { Name: 'monitor', Role: 'read', Logs: false },
+      { Name: 'ci', Role: 'deploy', Stacks: ['shop'], Networks: [] },
+    ];
+    for (const role of roles)
+      assert.equal((await callAs(lab.host('node1').paths.socket, role, 'POST', '/skein/defaults/newest')).status, 403);
     assert.equal(await must('node2', diff), shown);
   });
 
