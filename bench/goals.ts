@@ -103,6 +103,16 @@ export const goals: readonly Goal[] = [
   goal('dead node noticed, p50', figure('cluster.noticed.p50'), '≤', 2.5, 's', 'memberlist 6–8 s'),
   goal('names lost while nodes stop for 2 s of every 5', figure('cluster.false'), '≤', 0, ''),
   goal('task of a dead node runs elsewhere', figure('cluster.replaced'), '≤', 6, 's', 'swarmkit ≥ 15 s'),
+  ...['update', 'crash', 'host'].map((event) =>
+    goal(
+      `waiting clients answered after the task listens, ${event}`,
+      figure(`ordinary.${event}.answered`),
+      '≤',
+      1000,
+      'ms',
+    ),
+  ),
+  goal('last failed connection after a crash', figure('ordinary.noticed'), '≤', 250, 'ms'),
   goal('no change possible after the leader’s death', figure('managers.failover'), '≤', 6, 's', 'swarmkit 10–20 s'),
   goal('CPU of an idle manager, Skein ÷ dockerd', overDocker('managers.idle.1'), '≤', 1.7, ''),
   goal('CPU of an idle leader of three, Skein ÷ dockerd', overDocker('managers.idle.3'), '≤', 2.5, ''),

@@ -4,6 +4,8 @@ import { parseArgs } from 'node:util';
 export interface Options {
   /** Names of the sections to run. Empty means all. */
   readonly only: readonly string[];
+  /** These sections replace those of the published run, whose others stay. */
+  readonly amend: boolean;
   /** Number of rounds of each interleaved measurement. */
   readonly rounds: number;
   /** Duration of one turn of a traffic measurement, in seconds. */
@@ -31,6 +33,7 @@ export interface Options {
 export const usage = `Usage: npm run bench -- [options]
 Without --output, the run is published. That needs a clean commit and the defaults.
   --only NAME[,NAME…]   Only these sections
+  --amend               Add the sections of --only to the published run
   --rounds NUMBER       Rounds of each interleaved measurement (3)
   --seconds NUMBER      Length of one turn of a traffic measurement (0.2)
   --nodes NUMBER        Hosts of the large cluster (20)
@@ -55,6 +58,7 @@ export function parseOptions(argv: readonly string[]): Options & { readonly list
     tokens: true,
     options: {
       only: { type: 'string', default: '' },
+      amend: { type: 'boolean', default: false },
       rounds: { type: 'string', default: '3' },
       seconds: { type: 'string', default: '0.2' },
       nodes: { type: 'string', default: '20' },
@@ -69,11 +73,16 @@ export function parseOptions(argv: readonly string[]): Options & { readonly list
       help: { type: 'boolean', default: false },
     },
   });
-  const changed = tokens.find((token) => token.kind === 'option' && !publishable.includes(token.name));
+  if (values.amend && values.only === '') throw new Error('--amend needs the sections: add --only NAME');
+  const allowed = values.amend ? [...publishable, 'amend', 'only'] : publishable;
+  const changed = tokens.find((token) => token.kind === 'option' && !allowed.includes(token.name));
   if (changed?.kind === 'option' && values.output === undefined)
-    throw new Error(`only a whole run with the defaults is published: ${changed.rawName} needs --output DIRECTORY`);
+    throw new Error(
+      `only a whole run or --amend is published, with the defaults: ${changed.rawName} needs --output DIRECTORY`,
+    );
   return {
     only: values.only.split(',').filter(Boolean),
+    amend: values.amend,
     rounds: positive('--rounds', values.rounds),
     seconds: positive('--seconds', values.seconds),
     nodes: positive('--nodes', values.nodes),

@@ -5,16 +5,21 @@ import { availableParallelism, cpus, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Contestant } from './contestants.ts';
 
-export interface Run {
+export interface Origin {
   readonly date: string;
   readonly commit: string;
   readonly machine: Machine;
+}
+
+export interface Run extends Origin {
   /** How the contestant `skein-variant` differs from Skein, or ''. */
   readonly variant: string;
   readonly sections: Results;
 }
 
 export interface SectionResult {
+  /** Only if the section was measured later than the rest of its run. */
+  readonly origin?: Origin;
   /** Duration in seconds. */
   readonly seconds: number;
   /** Failed steps, with the reason. */
@@ -53,6 +58,12 @@ export function writeRun(directory: string, run: Run): void {
   const file = join(directory, fileName);
   writeFileSync(`${file}.new`, `${JSON.stringify(run, null, 1)}\n`);
   renameSync(`${file}.new`, file);
+}
+
+/** @returns the run with the sections of a later one, which keep their origin. */
+export function amended(run: Run, { date, commit, machine, sections }: Run): Run {
+  const later = Object.entries(sections).map(([name, own]) => [name, { ...own, origin: { date, commit, machine } }]);
+  return { ...run, sections: { ...run.sections, ...Object.fromEntries(later) } };
 }
 
 /** @returns a description of the machine. */

@@ -6,7 +6,7 @@ import { parseOptions, usage } from './options.ts';
 import { Probe } from './probe.ts';
 import { checkout, documents, writeDocuments } from './render/documents.ts';
 import { goalTable, resultTable } from './render/tables.ts';
-import { commit, describeMachine, type Run, readRun, writeRun } from './results.ts';
+import { amended, commit, describeMachine, type Run, readRun, writeRun } from './results.ts';
 import { runSection } from './section.ts';
 import { sections } from './sections/index.ts';
 import { removeLabs } from './stage/lab-name.ts';
@@ -99,7 +99,8 @@ else if (options.render) {
   await measure(run);
   report(run);
   checkCommit(run);
-  writeRun(options.output ?? published, run);
-  writeDocuments(options.output ?? checkout, run);
+  const whole = options.amend ? amended(readRun(published), run) : run;
+  writeRun(options.output ?? published, whole);
+  writeDocuments(options.output ?? checkout, whole);
   say(options.output === undefined ? 'published: commit the changed files' : `written to ${options.output}`);
 }

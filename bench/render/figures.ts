@@ -1,8 +1,9 @@
 /** The published texts: the README's headline, the figures of docs/internals/benchmarks.md, and the page of all measures. */
 import type { Contestant } from '../contestants.ts';
-import type { Figure, Run } from '../results.ts';
+import type { Figure, Origin, Run } from '../results.ts';
 import { everyday } from '../sections/everyday.ts';
 import { sections } from '../sections/index.ts';
+import { ordinary } from '../sections/ordinary.ts';
 import { layOut, measureTable, ratioText, resultTable } from './tables.ts';
 
 const published: readonly Contestant[] = ['skein', 'dockerd', 'bare'];
@@ -75,6 +76,9 @@ export function figures(run: Run, picture: string): string {
     measureTable(run, 'markdown', trafficRows, published),
     '## Engine and cluster',
     measureTable(run, 'markdown', engineRows, published),
+    ...(ordinary.name in run.sections
+      ? ['## An ordinary service', measureTable(run, 'markdown', Object.keys(ordinary.measures), published)]
+      : []),
     '## Everyday commands',
     measureTable(run, 'markdown', Object.keys(everyday.measures), ['skein', 'dockerd', 'dockerd-28']),
     '## Beside a host with a stateful firewall',
@@ -93,14 +97,25 @@ export function figures(run: Run, picture: string): string {
 }
 
 export function allMeasures(run: Run): string {
-  const method = `\`npm run bench\` wrote this page for commit ${run.commit}. [Benchmarks](../../docs/internals/benchmarks.md) explains it.`;
+  const later = amendments(run).map(([name, { commit }]) => `, and the section \`${name}\` for ${commit}`);
+  const method = `\`npm run bench\` wrote this page for commit ${run.commit}${later.join('')}. [Benchmarks](../../docs/internals/benchmarks.md) explains it.`;
   return `${['# All measures', method, origin(run), resultTable(run, 'markdown'), ...failures(run)].join('\n\n')}\n`;
 }
 
-function origin({ date, machine }: Run): string {
+function origin(run: Run): string {
+  const later = amendments(run).map(
+    ([name, own]) => `The section \`${name}\` comes from a later run, ${conditions(own)}`,
+  );
+  return [`${later.length > 0 ? 'Most' : 'All'} figures come from one run, ${conditions(run)}`, ...later].join('\n\n');
+}
+
+const amendments = (run: Run): (readonly [section: string, Origin])[] =>
+  Object.entries(run.sections).flatMap(([name, { origin: own }]) => (own ? [[name, own] as const] : []));
+
+function conditions({ date, machine }: Origin): string {
   const { cpu, cores, memoryGb, kernel, dockerd, containerd, node, loadBefore } = machine;
   return (
-    `All figures come from one run, on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
+    `on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
     `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; dockerd ${dockerd}; containerd ${containerd}; Node ${node}.`
   );
 }

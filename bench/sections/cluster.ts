@@ -50,14 +50,7 @@ export const cluster: Section = {
   },
 };
 
-interface Task {
-  readonly NodeID: string;
-  readonly Status: { readonly State: string; readonly ContainerStatus?: { readonly ContainerID: string } };
-}
-
 interface Node {
-  readonly ID: string;
-  readonly Description: { readonly Hostname: string };
   readonly Status: { readonly State: string };
 }
 
@@ -117,7 +110,7 @@ class ClusterRun {
       await sleep(500);
       await this.#swarm.createService({ name, replicas: 1, network });
       const reports = await Promise.all(probes.map(({ report }) => report));
-      const { startedAt } = (await this.#container(name)).member;
+      const { startedAt } = (await this.#swarm.soleTask(name, network)).member;
       delays.push(...reports.map(({ reachedMs = Number.NaN }) => (reachedMs - startedAt) / 1000));
     }
     this.#record('cluster.usable.p50', quantile(delays, 0.5));
@@ -151,7 +144,7 @@ class ClusterRun {
       const name = `victim${number}`;
       await this.#swarm.createService({ name, replicas: 1, network, constraints: ['node.role==worker'] });
       await this.#swarm.running(name, 1);
-      const { member, node } = await this.#container(name);
+      const { member, node } = await this.#swarm.soleTask(name, network);
       this.#watchers.delete(member.host);
       // A name that has not arrived yet would look like a removed one.
       await sleep(arrivedMs);
@@ -182,22 +175,8 @@ class ClusterRun {
 
   #untilReplaced(service: string, node: string): Promise<void> {
     return this.#swarm.until('its task runs elsewhere', async () => {
-      const tasks = await this.#tasks(service);
+      const tasks = await this.#swarm.tasks(service);
       return tasks.some(({ NodeID, Status }) => NodeID !== node && Status.State === 'running');
     });
-  }
-
-  #tasks(service: string): Promise<Task[]> {
-    const filters = encodeURIComponent(JSON.stringify({ service: [service] }));
-    return this.#swarm.call('node1', 'GET', `/tasks?filters=${filters}`);
-  }
-
-  /** The only running task of a service: its container and its node's ID. */
-  async #container(service: string): Promise<{ member: Member; node: string }> {
-    await this.#swarm.running(service, 1);
-    const task = (await this.#tasks(service)).find(({ Status }) => Status.State === 'running');
-    const id = task?.Status.ContainerStatus?.ContainerID ?? '';
-    const node = await this.#swarm.call<Node>('node1', 'GET', `/nodes/${task?.NodeID ?? ''}`);
-    return { member: await this.#swarm.member(node.Description.Hostname, id, network), node: node.ID };
   }
 }

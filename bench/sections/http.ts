@@ -36,7 +36,7 @@ interface Route {
 export const http: Section = {
   name: 'http',
   title: `nginx and wrk with ${connections} connections`,
-  budgetSeconds: 450,
+  budgetSeconds: 480,
   measures: Object.fromEntries(
     Object.entries(modes).flatMap(([mode, name]) =>
       Object.entries(paths).flatMap(([path, where]): [string, Measure][] => [
@@ -50,11 +50,15 @@ export const http: Section = {
     made.defer(() => bench.stage.release('skein-uncached'));
     await using web = bench.stage.keep(new Web());
     const routes = await bareRoutes(web, made, await bench.stage.bare());
+    const warmUps: Promise<void>[] = [];
     for (const engine of bench.stage.httpEngines) {
       await bench.attempt(`containers of ${engine}`, async () => {
-        routes.push(...(await swarmRoutes(web, made, await bench.stage.swarm(engine))));
+        const swarm = await bench.stage.swarm(engine);
+        routes.push(...(await swarmRoutes(web, made, swarm)));
+        warmUps.push(swarm.warmedUp());
       });
     }
+    await Promise.all(warmUps);
     // The machine's speed changes within seconds, so the turns that are compared follow each other.
     const place = ({ paths: [first = 'mesh'] }: Route): number => Object.keys(paths).indexOf(first);
     routes.sort((a, b) => place(a) - place(b));
@@ -114,8 +118,6 @@ async function swarmRoutes(web: Web, made: AsyncDisposableStack, swarm: Swarm): 
   const { contestant } = swarm;
   await swarm.createNetwork(network);
   made.defer(() => swarm.removeNetwork(network));
-  // dockerd's routing mesh needs IPVS, which not every kernel has.
-  const hasMesh = swarm.engine === 'skeind';
   const port = (PublishMode: 'ingress' | 'host', PublishedPort: number) => ({
     ports: [{ PublishMode, PublishedPort, TargetPort: webPort }],
   });
@@ -123,7 +125,7 @@ async function swarmRoutes(web: Web, made: AsyncDisposableStack, swarm: Swarm): 
     { name: 'client', host: 'node1' },
     { name: 'plain', host: 'node2' },
     { name: 'direct', host: 'node2', ...port('host', hostPort) },
-    ...(hasMesh ? [{ name: 'mesh', host: 'node2', ...port('ingress', meshPort) }] : []),
+    ...(swarm.hasBalancer ? [{ name: 'mesh', host: 'node2', ...port('ingress', meshPort) }] : []),
   ]);
   if (!client || !plain || !direct) throw new Error('not all containers are there');
   const outside = swarm.namespace('outside');

@@ -10,6 +10,7 @@ import { growth } from './growth.ts';
 import { http } from './http.ts';
 import { managers } from './managers.ts';
 import { many } from './many.ts';
+import { ordinary } from './ordinary.ts';
 import { policy } from './policy.ts';
 import { scale } from './scale.ts';
 import { start } from './start.ts';
@@ -27,6 +28,7 @@ export const sections: readonly Section[] = [
   start,
   many,
   vip,
+  ordinary,
   managers,
   cluster,
   doctor,

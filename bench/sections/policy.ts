@@ -30,7 +30,7 @@ function labelsOf(size: number, client: string): Record<string, string> {
 export const policy: Section = {
   name: 'policy',
   title: 'transactions across hosts, with and without network policy',
-  budgetSeconds: 60,
+  budgetSeconds: 90,
   measures: Object.fromEntries(
     Object.entries(transactions).flatMap(([key, name]) =>
       sizes.flatMap((size): [string, Measure][] => [
@@ -56,6 +56,7 @@ export const policy: Section = {
       made.defer(() => server.stop());
       pairs.push({ size, from, to, server });
     }
+    await swarm.warmedUp();
     for (const _round of bench.rounds()) {
       for (const word of Object.keys(transactions)) {
         for (let turn = 1; turn <= turns; turn++) {

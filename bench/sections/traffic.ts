@@ -34,7 +34,7 @@ interface Pair {
 export const traffic: Section = {
   name: 'traffic',
   title: 'TCP and UDP between containers, and between hosts',
-  budgetSeconds: 130,
+  budgetSeconds: 160,
   measures: Object.fromEntries([
     ...streamRows('far.stream', settings.far),
     ...streamRows('split.stream', 'across hosts without segmentation offload'),
@@ -89,11 +89,15 @@ class Scene implements AsyncDisposable {
     const { hosts, neighbours } = await bench.stage.bare();
     await scene.#add('far', 'bare', ...hosts);
     await scene.#add('near', 'bare', ...neighbours);
+    const warmUps: Promise<void>[] = [];
     for (const contestant of bench.stage.trafficEngines) {
-      await bench.attempt(`containers of ${contestant}`, async () =>
-        scene.#addSwarm(await bench.stage.swarm(contestant)),
-      );
+      await bench.attempt(`containers of ${contestant}`, async () => {
+        const swarm = await bench.stage.swarm(contestant);
+        await scene.#addSwarm(swarm);
+        warmUps.push(swarm.warmedUp());
+      });
     }
+    await Promise.all(warmUps);
     return scene;
   }
 

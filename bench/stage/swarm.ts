@@ -1,7 +1,9 @@
 /** A swarm whose hosts all run the same engine, driven by the Engine API. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { callApi } from '../../e2e/support/api.ts';
 import { Cluster, eventually } from '../../e2e/support/cluster.ts';
 import { type Engine, Engines } from '../../e2e/support/engines.ts';
+import { defaultWaitMs } from '../../packages/skein/src/base/labels/index.ts';
 import type { Contestant } from '../contestants.ts';
 import type { Place } from '../probe.ts';
 import type { Program } from './engines.ts';
@@ -16,12 +18,16 @@ const sleeper = ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'];
 /** Number of engines that start or join at a time. */
 const batch = 4;
 const readyTimeoutMs = 120_000;
+/** From a container's start until its daemon has ended its warm-up. */
+const warmUpMs = defaultWaitMs + 2000;
 
 /** The options of a service that the benchmark needs. */
 export interface ServiceWish {
   readonly name: string;
   /** undefined means one task on each node. */
   readonly replicas?: number;
+  /** By default, it only waits for the stop signal. */
+  readonly command?: readonly string[];
   readonly network?: string;
   readonly aliases?: readonly string[];
   readonly constraints?: readonly string[];
@@ -47,8 +53,24 @@ interface Inspected {
 /** A running container to measure from. */
 export interface Member extends Place {
   readonly host: string;
+  readonly pid: number;
   /** Milliseconds since 1970. */
   readonly startedAt: number;
+}
+
+/** The part of a task that is read here. */
+interface Task {
+  readonly ID: string;
+  readonly NodeID: string;
+  readonly DesiredState: string;
+  readonly Status: { readonly State: string; readonly ContainerStatus?: { readonly ContainerID: string } };
+}
+
+interface RunningTask {
+  readonly id: string;
+  /** Its node's ID. */
+  readonly node: string;
+  readonly member: Member;
 }
 
 export class Swarm implements AsyncDisposable {
@@ -66,6 +88,11 @@ export class Swarm implements AsyncDisposable {
 
   get hosts(): readonly string[] {
     return this.engines.hosts;
+  }
+
+  /** dockerd's virtual IPs and routing mesh need IPVS, which not every kernel has. */
+  get hasBalancer(): boolean {
+    return this.engine === 'skeind';
   }
 
   /** Creates the hosts, starts the engines, loads the image, and joins all hosts to node1's swarm. */
@@ -116,6 +143,7 @@ export class Swarm implements AsyncDisposable {
   async createService({
     name,
     replicas,
+    command = sleeper,
     network,
     aliases = [],
     constraints = [],
@@ -126,7 +154,7 @@ export class Swarm implements AsyncDisposable {
       Mode: replicas === undefined ? { Global: {} } : { Replicated: { Replicas: replicas } },
       EndpointSpec: { Ports: ports.map((port) => ({ Protocol: 'tcp', ...port })) },
       TaskTemplate: {
-        ContainerSpec: { Image: image, Args: sleeper },
+        ContainerSpec: { Image: image, Args: command },
         Placement: { Constraints: constraints },
         ...(network === undefined ? {} : { Networks: [{ Target: network, Aliases: aliases }] }),
       },
@@ -163,6 +191,14 @@ export class Swarm implements AsyncDisposable {
     return this.member(host, Id, 'bridge');
   }
 
+  /** Like `docker service update --force`. */
+  async forceUpdate(name: string): Promise<void> {
+    type Service = { Version: { Index: number }; Spec: { TaskTemplate: { ForceUpdate?: number } } };
+    const { Version, Spec } = await this.call<Service>('node1', 'GET', `/services/${name}`);
+    const TaskTemplate = { ...Spec.TaskTemplate, ForceUpdate: (Spec.TaskTemplate.ForceUpdate ?? 0) + 1 };
+    await this.call('node1', 'POST', `/services/${name}/update?version=${Version.Index}`, { ...Spec, TaskTemplate });
+  }
+
   async removeService(name: string): Promise<void> {
     await this.call('node1', 'DELETE', `/services/${name}`);
   }
@@ -182,6 +218,31 @@ export class Swarm implements AsyncDisposable {
       },
       timeoutMs,
     );
+  }
+
+  tasks(service: string): Promise<Task[]> {
+    const filters = encodeURIComponent(JSON.stringify({ service: [service] }));
+    return this.call('node1', 'GET', `/tasks?filters=${filters}`);
+  }
+
+  /** Waits until the only task of a service runs. @param former the ID of a task that does not count. */
+  async soleTask(service: string, network: string, former?: string): Promise<RunningTask> {
+    const runs = ({ ID, DesiredState, Status }: Task): boolean =>
+      ID !== former && DesiredState === 'running' && Status.State === 'running';
+    const find = async () => (await this.tasks(service)).find(runs);
+    const { ID, NodeID, Status } = await eventually(`${this.engine}: a task of ${service} runs`, find, readyTimeoutMs);
+    const { Description } = await this.call<{ Description: { Hostname: string } }>('node1', 'GET', `/nodes/${NodeID}`);
+    const member = await this.member(Description.Hostname, Status.ContainerStatus?.ContainerID ?? '', network);
+    return { id: ID, node: NodeID, member };
+  }
+
+  /**
+   * Waits until tasks are no longer new. Until then, Skein watches their sockets, and an nft table sees their packets.
+   * @param startedAt when the last of them started, in milliseconds since 1970.
+   */
+  async warmedUp(startedAt = Date.now()): Promise<void> {
+    const leftMs = startedAt + warmUpMs - Date.now();
+    if (this.engine === 'skeind' && leftMs > 0) await sleep(leftMs);
   }
 
   /** Waits until no host has a container of a service. */
@@ -207,7 +268,7 @@ export class Swarm implements AsyncDisposable {
     const { State, NetworkSettings } = await this.call<Inspected>(host, 'GET', `/containers/${id}/json`);
     const address = NetworkSettings.Networks[network]?.IPAddress ?? '';
     const startedAt = Date.parse(State.StartedAt);
-    return { host, namespace: `/proc/${State.Pid}/ns/net`, address, startedAt };
+    return { host, pid: State.Pid, namespace: `/proc/${State.Pid}/ns/net`, address, startedAt };
   }
 
   /** Repeats a check until it returns true. @throws Error with `what` and the last failure. */

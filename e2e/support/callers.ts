@@ -5,7 +5,7 @@
  * | mode | what it does |
  * |---|---|
  * | `once` | asks each target for `/` |
- * | `repeat` | does so ten times a second until SIGTERM, each time with a new lookup and connection |
+ * | `repeat` | does so ten times a second until SIGTERM, each time with a new lookup and connection. SIGINT then ends the open calls |
  * | `idle` | connects, and waits until the connections end |
  *
  * The last two print `callingNotice` on standard error once all targets have answered. At the end, it prints the calls as JSON.
@@ -27,13 +27,15 @@ export interface Call {
 
 export const callingNotice = 'calling';
 const [pauseMs, patienceMs] = [100, 100_000];
+const abandoned = new AbortController();
 const resolver = new Resolver();
 resolver.setServers(['127.0.0.11']);
 
 async function dial(target: string): Promise<Socket> {
   const [, isIpv6, name = '', port] = /^(6:)?\[?(.+?)\]?:(\d+)$/.exec(target) ?? [];
   const [host = ''] = isIP(name) ? [name] : await (isIpv6 ? resolver.resolve6(name) : resolver.resolve4(name));
-  const socket = connect({ host, port: Number(port), signal: AbortSignal.timeout(patienceMs) });
+  const signal = AbortSignal.any([abandoned.signal, AbortSignal.timeout(patienceMs)]);
+  const socket = connect({ host, port: Number(port), signal });
   await once(socket, 'connect');
   return socket;
 }
@@ -52,7 +54,7 @@ async function call(target: string, opened?: Socket): Promise<Call> {
 
 async function repeat(targets: readonly string[]): Promise<Promise<Call>[]> {
   const stopped = new AbortController();
-  process.once('SIGTERM', () => stopped.abort());
+  process.once('SIGTERM', () => stopped.abort()).once('SIGINT', () => abandoned.abort());
   for (const target of targets) while (!stopped.signal.aborted && (await call(target)).error) await sleep(pauseMs);
   console.error(callingNotice);
   const calls: Promise<Call>[] = [];
