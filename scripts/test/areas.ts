@@ -69,7 +69,7 @@ export const areas: Readonly<Record<string, Area>> = {
     tests: words(`core/lifecycle core/swarm core/compose-project core/plugins dockerd/clients dockerd/compose-runs
       dockerd/interop- faults/application faults/backups-guide faults/database faults/dead-daemon faults/leftovers
       faults/managers faults/many-containers faults/nemesis. faults/real-stack faults/state failures/healthy failures/tasks
-      upgrade/defaults upgrade/from-`),
+      faults/waiting upgrade/defaults upgrade/from-`),
   },
   schedules: {
     sources: skein('swarm/manager/cron/ swarm/spec/schedule'),
@@ -107,7 +107,8 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein('net/balancer/ net/flow-cache/'),
     tests: words(`core/balancing core/hosts core/uncached dockerd/beside-dockerd dockerd/clients dockerd/interop-dockerd
       dockerd/interop-skein dockerd/trace faults/application faults/by-name faults/dead-daemon faults/leftovers faults/real-stack
-      failures/connections failures/healthy upgrade/defaults upgrade/from- upgrade/neighbours vm/ipvs vm/kernel vm/oldest-kernel`),
+      faults/waiting failures/connections failures/healthy upgrade/defaults upgrade/from- upgrade/neighbours vm/ipvs vm/kernel
+      vm/oldest-kernel`),
   },
   names: {
     sources: skein('net/discovery/'),

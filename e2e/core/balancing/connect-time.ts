@@ -7,6 +7,7 @@ import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually } from '../../support/cluster.ts';
 import { part } from '../parts.ts';
+import { running } from './clients.ts';
 
 const who = join(import.meta.dirname, '../../support/who.ts');
 const webServer = 'mkdir -p /www; hostname > /www/index.html; exec httpd -f -p 80 -h /www';
@@ -50,6 +51,8 @@ export const connectTime = part(
     await cluster.mustAsync('node1', 'docker run -d --name caller --network near ubuntu sleep 100000');
     const inClient = async (script: string): Promise<string> =>
       (await cluster.runAsync('node1', ['docker', 'exec', 'caller', 'sh', '-c', script])).stdout;
+    // A connection that waits for a task would give the client a table.
+    await running(cluster, 'site', 3);
     const virtualIp = await eventually(
       'the name site',
       async () => /Name:\s+site\nAddress: (\S+)/.exec(await inClient('nslookup site'))?.[1],
@@ -82,7 +85,8 @@ export const connectTime = part(
     await assertLed('at first');
 
     await context.test('without tables and tracked connections, names, virtual IPs, UDP and ping work', async () => {
-      await cluster.mustAsync('node1', [...create, '--name', 'echo', 'ubuntu', 'sleep', '100000']);
+      await cluster.mustAsync('node1', [...create, '--name=echo', '--label=skein.wait=0', 'ubuntu', 'sleep', '100000']);
+      await running(cluster, 'echo', 1);
       const lookUp = async (): Promise<string | undefined> =>
         /Name:\s+echo\nAddress: (\S+)/.exec(await inClient('nslookup echo'))?.[1];
       const echo = await eventually('the name echo', lookUp);

@@ -83,6 +83,7 @@ const table = [
     release: '0.5.0',
     scope: 'swarm',
     change: 'A service keeps its name without a task, and new connections wait up to 30 s for a task that listens',
+    risk: 'Clients that expect a quick refusal wait for their own timeout, and new tasks get more health checks',
   },
 ] as const satisfies readonly Default[];
 
