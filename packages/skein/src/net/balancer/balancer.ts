@@ -31,6 +31,7 @@ import type {
   NewTask,
   ServiceList,
   ThisNode,
+  WaitReport,
 } from './types.ts';
 
 export interface LoadBalancerOptions {
@@ -189,11 +190,14 @@ class Balancer implements LoadBalancer {
   inspect(): BalancerReport {
     const { published, blocked } = this.#meshPorts.inspect();
     const withoutReturnPath = this.#clients.withoutReturnPath();
-    const waiting = [...this.#clients.waiting(), ...this.#entrance.waiting()].flatMap(([networkId, keys]) =>
-      keys.map((key) => ({ networkId, key, service: this.#services.nameOf(networkId, key) })),
-    );
     const repairs = this.#tables.repairs();
-    return { wrong: this.#clients.wrong(), withoutReturnPath, published, blocked, waiting, repairs };
+    return { wrong: this.#clients.wrong(), withoutReturnPath, published, blocked, repairs };
+  }
+
+  inspectWaits(): WaitReport {
+    const rooms = [...this.#clients.rooms, ...this.#entrance.rooms];
+    const vacancies = rooms.flatMap(([networkId, room]) => this.#services.vacancies(networkId, room));
+    return { vacancies, newTasks: this.#clients.newTasks(), waitMs: this.#services.waitMs };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -143,10 +143,31 @@ export interface BalancerReport {
   /** Ports of the routing mesh that every node opens, as `tcp-80`, and their services. */
   readonly published: ReadonlyMap<string, string>;
   readonly blocked: readonly BlockedPort[];
-  /** Virtual IPs, and ports of the mesh as `tcp-80`, whose new connections wait for a task. */
-  readonly waiting: readonly { readonly networkId: string; readonly key: string; readonly service: string }[];
   /** Tables that other programs had changed. */
   readonly repairs: readonly TableRepair[];
+}
+
+/** A virtual IP or a port of the mesh that has no task, or whose wait has ended in the last minute. */
+export interface Vacancy {
+  readonly networkId: string;
+  /** The virtual IP, or the port as `tcp-80`. */
+  readonly key: string;
+  readonly service: string;
+  /** New connections wait for at most this long. 0 if they do not wait. */
+  readonly leftMs: number;
+  /** Time since its last wait ended. */
+  readonly endedMs: number | undefined;
+  /** It has no task, and new connections do not wait for one. */
+  readonly refuses: boolean;
+}
+
+/** Where connections wait on this host. */
+export interface WaitReport {
+  readonly vacancies: readonly Vacancy[];
+  /** Container ID of a new task → how much longer connections to its closed ports wait, in milliseconds. */
+  readonly newTasks: ReadonlyMap<string, number>;
+  /** Name of a service → the whole time of its wait, in milliseconds. */
+  readonly waitMs: ReadonlyMap<string, number>;
 }
 
 /**
@@ -190,6 +211,8 @@ export interface LoadBalancer extends AsyncDisposable {
   setEntrance(entrance: IngressEntrance | undefined): void;
   /** For diagnosis. Changes nothing. */
   inspect(): BalancerReport;
+  /** Unlike `inspect`, it reads nothing from the kernel, so each reading of the traffic can call it. */
+  inspectWaits(): WaitReport;
 }
 
 /** A virtual IP that the kernel balances differently than it should. */

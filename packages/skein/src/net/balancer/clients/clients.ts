@@ -106,9 +106,13 @@ export class Clients implements Disposable {
     }
   }
 
-  /** @returns the virtual IPs whose new connections wait, by network ID. */
-  waiting(): [networkId: string, virtualIps: string[]][] {
-    return [...this.#rooms].map(([networkId, room]) => [networkId, [...room.held.keys()]]);
+  /** By network ID. */
+  get rooms(): ReadonlyMap<string, WaitingRoom> {
+    return this.#rooms;
+  }
+
+  newTasks(): Map<string, number> {
+    return this.#warmUps.timesLeft();
   }
 
   /** Balances SCTP in all containers once a program on this host uses it. */

@@ -90,9 +90,9 @@ export class MeshEntrance implements Disposable {
     }
   }
 
-  /** @returns the ports whose new connections wait, with the ID of the ingress network. */
-  waiting(): [networkId: string, ports: ServiceKey[]][] {
-    return this.#open ? [[this.#open.spec.networkId, [...this.#open.room.held.keys()]]] : [];
+  /** By the ID of the ingress network. */
+  get rooms(): ReadonlyMap<string, WaitingRoom> {
+    return new Map(this.#open && [[this.#open.spec.networkId, this.#open.room]]);
   }
 
   /** The rules stay. */

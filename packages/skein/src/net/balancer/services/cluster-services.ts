@@ -4,7 +4,8 @@
 import type { NetworkDB } from '@skein/gossip';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { BalancedNamespace } from '../tables/balanced-namespace.ts';
-import type { EndedTask, PortScope, ServiceList } from '../types.ts';
+import type { EndedTask, PortScope, ServiceList, Vacancy } from '../types.ts';
+import type { WaitingRoom } from '../waiting/waiting-room.ts';
 import { EndedTasks } from './ended-tasks.ts';
 import { ServiceFeed } from './service-feed.ts';
 import { type Backends, isVirtualIp, type ServiceKey, ServiceTable } from './service-table.ts';
@@ -16,6 +17,7 @@ export class ClusterServices implements Disposable {
   readonly #feed: ServiceFeed;
   readonly #changed: (networkId: string) => void;
   readonly #waits = new Waits();
+  #waitMs: ReadonlyMap<string, number> = new Map();
   #endedTasks: ServiceList['endedTasks'] = new Set();
   /** Network ID → addresses of tasks that have ended with their host. BOUNDED like `#known`. */
   readonly #dead = new Map<string, string[]>();
@@ -73,6 +75,7 @@ export class ClusterServices implements Disposable {
   setServices({ services, endedTasks }: ServiceList): void {
     this.#merged = new WeakMap();
     for (const networkId of this.#waits.setServices(services)) this.#changed(networkId);
+    this.#waitMs = new Map(services.map(({ name, waitMs }) => [name, waitMs]));
     this.#endedTasks = endedTasks;
     this.#deleteEnded();
   }
@@ -109,9 +112,21 @@ export class ClusterServices implements Disposable {
     return kind === 'ports' ? waiting : new Map([...waiting].filter(([address]) => tasks.has(address)));
   }
 
-  /** @returns the name of the listed service with this virtual IP or port. */
-  nameOf(networkId: string, key: ServiceKey): string {
-    return this.#waits.listings(networkId).get(key)?.service.name ?? '';
+  /** For diagnosis. */
+  vacancies(networkId: string, room: Pick<WaitingRoom, 'held' | 'endedMs'>): Vacancy[] {
+    const [addresses, ports] = [this.virtualServices(networkId), this.table.publishedPorts(networkId)];
+    return [...this.#waits.listings(networkId)].flatMap(([key, { service }]) => {
+      const [until, endedMs] = [room.held.get(key), room.endedMs(key)];
+      const leftMs = until === undefined ? 0 : Math.max(1, Math.ceil(until - performance.now()));
+      const refuses = leftMs === 0 && (isVirtualIp(key) ? addresses.get(key)?.length === 0 : !ports.get(key)?.length);
+      if (leftMs === 0 && !refuses && endedMs === undefined) return [];
+      return { networkId, key, service: service.name, leftMs, endedMs, refuses };
+    });
+  }
+
+  /** By the name of a service. */
+  get waitMs(): ReadonlyMap<string, number> {
+    return this.#waitMs;
   }
 
   /** Call it when a network has left this host. */

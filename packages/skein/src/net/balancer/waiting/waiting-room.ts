@@ -26,6 +26,7 @@ const mostCopies = 8192;
 /** The daemon ends a wait before the kernel does, because it has to prepare the clients first. */
 const spareMs = 2_000;
 const checkMs = 250;
+const rememberedMs = 60_000;
 /** The SYNs go out in steps, because a burst would overflow the listen queue of a small server. */
 const pace = { stepMs: 20, mostSteps: 25, fewestInStep: 2 } as const;
 
@@ -45,6 +46,8 @@ export interface WaitingRoomOptions {
 export class WaitingRoom implements Disposable {
   readonly #options: WaitingRoomOptions;
   #held: Waiting = new Map();
+  /** When each key was last held. BOUNDED by the waits within `rememberedMs`. */
+  readonly #lastHeld = new Map<ServiceKey, number>();
   /** The next steps of repetitions. BOUNDED by the waits that end within half a second. */
   readonly #steps = new Set<NodeJS.Timeout>();
   #open:
@@ -57,6 +60,12 @@ export class WaitingRoom implements Disposable {
 
   get held(): Waiting {
     return this.#held;
+  }
+
+  /** @returns the time since the wait ended, if that was in the last minute. */
+  endedMs(key: ServiceKey): number | undefined {
+    const ms = performance.now() - (this.#lastHeld.get(key) ?? Number.NEGATIVE_INFINITY);
+    return ms < rememberedMs && !this.#held.has(key) ? ms : undefined;
   }
 
   /** Begins the waits that are wanted, and ends none. Call it before a service loses its tasks. @returns the wanted ones. */
@@ -113,6 +122,8 @@ export class WaitingRoom implements Disposable {
   }
 
   #write(held: Waiting): void {
+    for (const key of this.#lastHeld.keys()) if (this.endedMs(key) === undefined) this.#lastHeld.delete(key);
+    for (const key of this.#held.keys()) this.#lastHeld.set(key, performance.now());
     this.#held = held;
     try {
       this.#open ??= this.#openParts();

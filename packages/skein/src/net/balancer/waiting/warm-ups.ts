@@ -54,6 +54,13 @@ export class WarmUps implements Disposable {
     return this.#watched.get(containerId)?.listening;
   }
 
+  /** @returns milliseconds by container ID. */
+  timesLeft(): Map<string, number> {
+    return new Map(
+      [...this.#watched].map(([id, { until }]) => [id, Math.max(1, Math.ceil(until - performance.now()))]),
+    );
+  }
+
   forget(containerId: string): void {
     this.#watched.delete(containerId);
   }
