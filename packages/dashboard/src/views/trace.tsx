@@ -132,6 +132,9 @@ function Result({ trace }: { readonly trace: TraceTarget }) {
 function headline({ tasks, cause, source, target, port }: TraceReport, failed: readonly TracedTask[]): string {
   const what = source.name === 'outside' ? 'node' : 'task';
   const [first] = failed;
+  if (cause?.waitsMs !== undefined) return `${source.name} waits for a task of ${target}.`;
+  if (first !== undefined && failed.every((task) => task.cause?.waitsMs !== undefined))
+    return `The connection ${first.problem}.`;
   if (failed.length > 1 || (first && tasks.length > 1))
     return `${failed.length} of ${plural(tasks.length, what)} cannot be reached.`;
   if (first !== undefined) return `${first.name}: ${first.problem}.`;

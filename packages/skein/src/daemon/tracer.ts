@@ -59,6 +59,7 @@ export function createTracer(
     nodeOf,
     nodes,
     wrongBalances: (containerId: string) => balancer.inspect().wrong.filter((each) => each.containerId === containerId),
+    waits: () => balancer.inspectWaits(),
     failedConnections: (containerId: string) => diagnosis.failedConnections(containerId),
     queries,
     logger: log('diagnosis'),

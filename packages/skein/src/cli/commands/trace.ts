@@ -88,6 +88,7 @@ function summary(tasks: readonly TracedTask[], report: TraceReport): string {
   const failed = tasks.filter(({ state }) => state !== 'ok').length;
   if (tasks.length === 0) return '';
   const what = report.source.name === 'outside' ? 'nodes' : 'tasks';
+  if (failed > 0 && tasks.every(({ state, cause }) => state === 'ok' || cause?.waitsMs !== undefined)) return '';
   if (failed > 0) return tasks.length > 1 ? `${failed} of ${tasks.length} ${what} cannot be reached.` : '';
   // A policy rule may allow a connection, but no probe.
   if (report.cause || tasks.some(({ replyUs, problem }) => replyUs === null && problem)) return '';
@@ -111,7 +112,7 @@ function tableLines(tasks: readonly TracedTask[]): string[] {
 
 function failureLines(head: string, cause: Cause): string[] {
   const [first = '', ...rest] = hopLines(cause);
-  const mark = 'FAIL'.padEnd(indent.length);
+  const mark = (cause.waitsMs === undefined ? 'FAIL' : 'WAIT').padEnd(indent.length);
   return head === ''
     ? [`${mark}${first.trimStart()}`, ...rest, ...remedyLines(cause)]
     : [`${mark}${head}`, first, ...rest, ...remedyLines(cause)].filter((line) => line !== '');

@@ -30,6 +30,8 @@ export interface Destination {
   readonly scopedPorts?: readonly number[];
   /** Its service has near or sticky balancing. */
   readonly isSteered?: boolean;
+  /** It is new and does not listen yet, so its virtual IP and published ports do not lead to it. */
+  readonly warmsUp?: boolean;
   /** IPv4 subnets of the mesh's clients that the task does not see. Undefined if it sees no client. */
   readonly masqueradedSubnets?: readonly string[] | undefined;
   /** Name in gossip of the node that wrote the record. */
@@ -60,6 +62,7 @@ export function destinationsOn(records: ReadRecords, networkId: string): Destina
         publishedPorts: record.ingressPorts.map((port) => ({ published: port.publishedPort, target: port.targetPort })),
         scopedPorts: record.scopedPorts.flatMap(({ ports }) => ports.map(({ publishedPort }) => publishedPort)),
         isSteered: record.balancing !== undefined,
+        warmsUp: record.warmsUp,
         masqueradedSubnets: record.returnsToEntrance ? readSubnets(record.masqueradedSubnets, 'ipv4') : undefined,
         owner,
       },

@@ -1,7 +1,7 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import type { Logger } from '../../base/index.ts';
 import type { RuleSet } from '../../base/policy/index.ts';
-import type { WrongBalance } from '../../net/balancer/index.ts';
+import type { WaitReport, WrongBalance } from '../../net/balancer/index.ts';
 import type { OverlayDriver } from '../../net/overlay/types.ts';
 import type { NodeQueries } from '../../swarm/rpc/types.ts';
 import type { FailedConnections } from '../doctor/connection-facts.ts';
@@ -27,6 +27,7 @@ export interface TracedHost {
   nodes(): readonly TracedNode[];
   /** @returns virtual IPs whose connections lead to other tasks than they should. */
   wrongBalances(containerId: string): readonly WrongBalance[];
+  readonly waits?: () => WaitReport;
   /** @returns the connections of a container's programs that have failed in the last minute. */
   readonly failedConnections?: (containerId: string) => readonly FailedConnections[];
   readonly queries: NodeQueries;

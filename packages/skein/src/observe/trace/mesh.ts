@@ -1,13 +1,15 @@
 /** Traces from clients outside of the cluster, through the routing mesh: another node plays the client of each node. */
 import { hasCode, Prefix, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../base/index.ts';
+import { portKey, type Vacancy } from '../../net/balancer/index.ts';
 import { askOtherEnd, repeat, type Suspicion, untilConclusive, watchMs } from './diagnose.ts';
 import { type Destination, destinationsOn, peersOn, shortName } from './directory.ts';
 import type { TracedHost, TracedNode } from './host.ts';
 import { type ProbeOrigin, Prober, type Question } from './prober.ts';
 import type { Cause, Side, TracedTask } from './types.ts';
+import { hasNoTask, vacancyCause } from './vacancy.ts';
 import { explain } from './verdict.ts';
-import { here } from './wording.ts';
+import { here, waitsForPort } from './wording.ts';
 
 /** Two connections for each task, so that the round robin of the mesh reaches all. */
 const connectionsPerTask = 2;
@@ -20,14 +22,21 @@ const maximumDiagnoses = 4;
 interface Publication {
   readonly networkId: string;
   readonly port: number;
+  /** Those that get connections, and the new ones that do not listen yet. */
   readonly tasks: readonly Destination[];
+  readonly warming: readonly Destination[];
+  /** Defined if the port belongs to a service, but leads to no task. */
+  readonly vacancy: Vacancy | undefined;
 }
 
 export function publicationOf(host: TracedHost, port: number): Publication {
   const network = host.overlay.networks().find((each) => each.network.ingress)?.network;
   if (network === undefined) throw new SkeinError('FailedPrecondition', 'this node has no routing mesh');
   const isMeant = (task: Destination): boolean => task.publishedPorts.some(({ published }) => published === port);
-  return { networkId: network.id, port, tasks: destinationsOn(host.records, network.id).filter(isMeant) };
+  const all = destinationsOn(host.records, network.id).filter(isMeant);
+  const [tasks, warming] = [all.filter(({ warmsUp }) => !warmsUp), all.filter(({ warmsUp }) => warmsUp)];
+  const vacancy = host.waits?.().vacancies.find((each) => each.key === portKey('tcp', port) && hasNoTask(each));
+  return { networkId: network.id, port, tasks, warming, vacancy };
 }
 
 /** The trace connects to each node's own address, and would call a closed port a fault. @throws SkeinError FailedPrecondition */
@@ -72,14 +81,20 @@ export async function traceEntrance(
   } as const;
   if (accepted.length === count) return { ...traced, state: 'ok', problem: '' };
   const refused = answers.filter(({ kind }) => kind === 'reset').length;
+  // All nodes begin and end a wait at about the same time, so this host's own tells.
+  const { vacancy, warming } = [publicationOf(host, port), publication].find((each) => each.vacancy) ?? publication;
+  const vacant = vacancy && vacancyCause(node.hostname, 'mesh', vacancy, warming, 'tcp');
+  if (vacant?.waitsMs !== undefined && refused === 0)
+    return { ...traced, state: 'failed', problem: 'waits for a task', cause: vacant };
   const problem =
     refused > 0
       ? `${refused} of ${count} connections refused`
       : `${count - accepted.length} of ${count} connections get no reply`;
   if (!explains) return { ...traced, state: 'failed', problem };
+  if (vacancy?.refuses) return { ...traced, state: 'failed', problem, cause: vacant };
   const attempt = { origin, questions, isRefused: refused > 0 };
   const cause = await untilConclusive(host.hostname, () => causeOf(host, node, publication, attempt, signal));
-  return { ...traced, state: 'failed', problem, cause };
+  return { ...traced, state: 'failed', problem: cause.waitsMs === undefined ? problem : waitsForPort, cause };
 }
 
 interface Attempt {

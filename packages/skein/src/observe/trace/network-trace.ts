@@ -12,6 +12,7 @@ import { Prober, type Question, type Reply } from './prober.ts';
 import { pathTo, readMtu } from './side.ts';
 import { largestSize } from './sizes.ts';
 import type { TracedTask, TraceRequest } from './types.ts';
+import { waitsForPort } from './wording.ts';
 
 /** Probes without an answer are repeated once, because any packet may get lost. Distant hosts answer the second one, too. */
 const replyTimeoutMs = { first: 300, second: 700 } as const;
@@ -171,8 +172,11 @@ async function judge(
   };
   // For UDP, the path works, but the other host has to say whether a program listens.
   const isReached = problem === 'none' || problem === 'no listener';
-  if ((problem === 'none' && !hops) || !mayDiagnose())
-    return { ...traced, state: isReached ? 'ok' : 'failed', problem: isReached ? '' : wording[problem] };
+  if ((problem === 'none' && !hops) || !mayDiagnose()) {
+    const failed =
+      task.warmsUp && problem === 'no reply' && tried.fullReply.kind === 'reset' ? waitsForPort : wording[problem];
+    return { ...traced, state: isReached ? 'ok' : 'failed', problem: isReached ? '' : failed };
+  }
   const isTooLarge = problem === 'full size';
   const failure: Failure = {
     source: { name: shortName(container.containerName), address: addressOf(source) },
@@ -186,6 +190,7 @@ async function judge(
     watches: problem !== 'no listener' || hops,
   };
   const cause = await diagnose(host, prober, failure, signal);
+  if (cause.waitsMs !== undefined) return { ...traced, state: 'failed', problem: waitsForPort, cause };
   if (!isReached || cause.hops.some(({ state }) => state === 'here'))
     return { ...traced, state: 'failed', problem: wording[problem], cause };
   const isUnknown = problem === 'no listener' && cause.because !== undefined;

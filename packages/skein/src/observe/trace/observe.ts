@@ -42,7 +42,8 @@ export async function observe(
   });
   await during();
   const seen = watch.read();
-  return { ...readSide(host, ends), ...seen };
+  // The port may have opened, or the wait may have ended, after the last probe.
+  return { ...before, ...readSide(host, ends), ...seen };
 }
 
 /** The same for another node, which sends the probes. */

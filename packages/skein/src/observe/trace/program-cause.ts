@@ -1,7 +1,7 @@
 /** Why a packet that has reached the container is not answered as it should be. Pure. */
 import { wrongInterface } from './interface-cause.ts';
 import type { Evidence, Hop, JsonListener, Side } from './types.ts';
-import { type Finding, here, ok } from './wording.ts';
+import { type Finding, here, ok, timeLeft } from './wording.ts';
 
 /** @returns undefined if the container answers. */
 export function causeAtProgram(evidence: Evidence, far: Side, hops: Hop[]): Finding | undefined {
@@ -15,7 +15,7 @@ export function causeAtProgram(evidence: Evidence, far: Side, hops: Hop[]): Find
     hops.push(ok(far.node, 'program', port === 0 ? `${target.name} replied` : `port ${port} answers`));
     return undefined;
   }
-  const drop = far.drops.find(({ where, rule }) => where === 'container' && rule !== '');
+  const drop = far.drops.find(({ where, rule }) => where === 'container' && rule !== '' && !isWait(rule));
   if (drop !== undefined) {
     return {
       hop: here(far.node, 'firewall', "dropped in the container's own namespace by", [drop.rule, drop.text]),
@@ -24,6 +24,9 @@ export function causeAtProgram(evidence: Evidence, far: Side, hops: Hop[]): Find
   }
   const wrong = wrongInterface(far);
   if (wrong !== undefined) return wrong;
+  if (far.waitsMs !== undefined) return waitsForPort(evidence, far, listeners, far.waitsMs);
+  // The table outlives the daemon that knew its time.
+  if (far.drops.some(({ rule }) => isWait(rule))) return notListening(evidence, far, listeners);
   const full = listeners.find(({ waiting, limit }) => protocol === 'tcp' && limit > 0 && waiting > limit);
   if (full !== undefined) {
     return {
@@ -38,14 +41,28 @@ export function causeAtProgram(evidence: Evidence, far: Side, hops: Hop[]): Find
   return undefined;
 }
 
+/** That table drops the refusals of a new task, so that clients try again. */
+const isWait = (rule: string): boolean => rule.includes(' skein-wait,');
+
+/** @returns whether the socket gets the connections to this address. */
+export const serves = ({ address }: JsonListener, own: string): boolean => ['0.0.0.0', '::', own].includes(address);
+
+function waitsForPort(evidence: Evidence, far: Side, listeners: readonly JsonListener[], waitsMs: number): Finding {
+  const { port, target } = evidence;
+  const closed = notListening(evidence, far, listeners);
+  if (closed === undefined)
+    return { hop: here(far.node, 'program', `port ${port} has just opened`), fix: 'run the trace again', waitsMs };
+  const because = `${target.name} is new, so the connection waits for the port to open (${timeLeft(waitsMs)})`;
+  return { ...closed, because, waitsMs };
+}
+
 function notListening(
   { port, protocol, target }: Evidence,
   far: Side,
   listeners: readonly JsonListener[],
 ): Finding | undefined {
   const address = far.endpoint?.address ?? '';
-  const isWide = (each: JsonListener): boolean => ['0.0.0.0', '::', address].includes(each.address);
-  if (listeners.some(isWide)) return undefined;
+  if (listeners.some((each) => serves(each, address))) return undefined;
   const [narrow] = listeners;
   const number = `${protocol === 'udp' ? 'UDP ' : ''}port ${port}`;
   if (narrow === undefined) {

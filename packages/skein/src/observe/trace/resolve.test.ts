@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Destination } from './directory.ts';
 import { parseRequest, requestShape } from './questions.ts';
-import { directTarget, type NameContext, resolve, similarNames } from './resolve.ts';
+import { directTarget, type NameContext, resolve, similarNames, virtualTarget } from './resolve.ts';
 import type { KnownName } from './types.ts';
 
 const task = (slot: number, changes: Partial<Destination> = {}): Destination => ({
@@ -96,4 +96,27 @@ test('similar names are suggested for unknown ones', () => {
   assert.equal(cause?.because, 'similar names: web');
   assert.deepEqual(similarNames('shop_db', ['shop_web', 'db', 'shop_db2', 'cache']), ['db', 'shop_db2', 'shop_web']);
   assert.deepEqual(similarNames('x', ['web', 'api']), []);
+});
+
+test('a virtual IP without tasks is not outside of the cluster, and leads to no task that warms up', () => {
+  const vacancy = {
+    networkId: 'front',
+    key: '10.0.1.2',
+    service: 'web',
+    leftMs: 9,
+    endedMs: undefined,
+    refuses: false,
+  };
+  assert.deepEqual(resolve('web', answered('10.0.1.2'), { ...context, destinations: [], vacancies: [vacancy] }), {
+    text: '"web" resolves to 10.0.1.2, the virtual IP of web.',
+    tasks: [],
+    others: [],
+    vacancy,
+  });
+  const { text, tasks } =
+    virtualTarget('10.0.1.2', { ...context, destinations: [task(1), task(2, { warmsUp: true })] }) ?? {};
+  assert.deepEqual(
+    [text, tasks],
+    ['10.0.1.2 is a virtual IP for 1 task (round robin). Not listening yet: web.2.', [task(1)]],
+  );
 });

@@ -1,6 +1,7 @@
 /** Finds the tasks behind a name, as the source sees them, and compares them with what the manager knows. Pure. */
 import { isIP } from 'node:net';
 import { editDistance } from '../../base/index.ts';
+import type { Vacancy } from '../../net/balancer/index.ts';
 import { type Destination, shortName } from './directory.ts';
 import type { NameAnswer } from './lookup.ts';
 import type { Cause, Family, KnownName } from './types.ts';
@@ -13,6 +14,8 @@ export interface Resolution {
   /** Addresses that belong to no task. They are outside of the cluster, unless `cause` says otherwise. */
   readonly others: readonly string[];
   readonly cause?: Cause | undefined;
+  /** The target is a virtual IP that leads to no task. */
+  readonly vacancy?: Vacancy | undefined;
 }
 
 export interface NameContext {
@@ -22,6 +25,8 @@ export interface NameContext {
   readonly networks: readonly { readonly id: string; readonly name: string }[];
   readonly family: Family;
   readonly destinations: readonly Destination[];
+  /** The virtual IPs on these networks that lead to no task. */
+  readonly vacancies?: readonly Vacancy[];
   /** Undefined on workers, and for names that the manager does not know. */
   readonly known: KnownName | undefined;
   /** All names that the manager knows, for suggestions. */
@@ -50,24 +55,45 @@ export function directTarget(target: string, { node, destinations, family }: Nam
   return { text, tasks, others: [] };
 }
 
+/** @returns the tasks behind an address, if it is a virtual IP. */
+export function virtualTarget(address: string, context: NameContext): Resolution | undefined {
+  const { destinations, vacancies = [], family } = context;
+  const isVirtual =
+    vacancies.some(({ key }) => key === address) ||
+    destinations.some(({ virtualIps }) => virtualIps[family] === address);
+  return isVirtual ? resolve(address, { addresses: [address], outcome: 'answered' }, context) : undefined;
+}
+
 export function resolve(target: string, answer: NameAnswer, context: NameContext): Resolution {
   const { destinations, family, known } = context;
   if (answer.outcome !== 'answered')
     return { text: '', tasks: [], others: [], cause: notFound(target, answer, context) };
   const { addresses } = answer;
   const behind = destinations.filter((each) => addresses.includes(each.virtualIps[family]));
-  const tasks = behind.length > 0 ? behind : destinations.filter((each) => addresses.includes(each.addresses[family]));
+  const cause = stale(target, addresses, context, known);
+  const vacancy = context.vacancies?.find(({ key }) => addresses.includes(key));
+  const serving = behind.filter(({ warmsUp }) => !warmsUp);
+  if (vacancy !== undefined && cause === undefined && serving.length === 0) {
+    const text = `${leadsTo(target, vacancy.key)} the virtual IP of ${vacancy.service}.`;
+    return { text, tasks: behind, others: [], vacancy };
+  }
+  const chosen = serving.length > 0 ? serving : behind;
+  const tasks = behind.length > 0 ? chosen : destinations.filter((each) => addresses.includes(each.addresses[family]));
   const isTask = (address: string): boolean =>
     tasks.some((each) => each.virtualIps[family] === address || each.addresses[family] === address);
   const others = addresses.filter((address) => !isTask(address));
-  const cause = stale(target, addresses, context, known);
-  const text = sentence(target, addresses, tasks, behind.length > 0);
+  const warming = behind.filter((each) => !chosen.includes(each)).map(({ name }) => shortName(name));
+  const note = warming.length > 0 ? ` Not listening yet: ${warming.join(', ')}.` : '';
+  const text = sentence(target, addresses, tasks, behind.length > 0) + note;
   if (cause === undefined) return { text, tasks, others };
   // Only the tasks that exist are worth a probe.
   const exists = (task: Destination): boolean =>
     known?.tasks.some((each) => each.addresses.includes(task.addresses[family])) ?? true;
   return { text: '', tasks: tasks.filter(exists), others: [], cause };
 }
+
+const leadsTo = (target: string, address: string): string =>
+  target === address ? `${address} is` : `"${target}" resolves to ${address},`;
 
 function sentence(
   target: string,
@@ -81,7 +107,7 @@ function sentence(
   const services = [...new Set(tasks.map(({ service }) => service).filter(Boolean))].sort();
   if (services.length > 1)
     return `"${target}" resolves to ${addresses.join(', ')}: ${services.length} services have this name (${services.join(', ')}), and clients reach any of them.`;
-  if (isVirtual) return `"${target}" resolves to ${first}, a virtual IP for ${count} (${method}).`;
+  if (isVirtual) return `${leadsTo(target, first)} a virtual IP for ${count} (${method}).`;
   if (tasks.length > 0) return `"${target}" resolves to ${addresses.join(', ')}.`;
   return `"${target}" resolves to ${addresses.join(', ')}, outside of the cluster.`;
 }

@@ -13,8 +13,9 @@ import { lookUp } from './lookup.ts';
 import { traceNetwork } from './network-trace.ts';
 import { ruleOnLookup, ruleOnOutside } from './policy.ts';
 import { Prober, type Question } from './prober.ts';
-import { directTarget, type Resolution, resolve } from './resolve.ts';
+import { directTarget, type Resolution, resolve, virtualTarget } from './resolve.ts';
 import type { Cause, KnownName, TracedTask, TraceReport, TraceRequest } from './types.ts';
+import { hasNoTask, vacancyCause } from './vacancy.ts';
 import { here } from './wording.ts';
 
 /** A service may have more tasks. Then the first ones are probed. */
@@ -37,7 +38,8 @@ export async function traceFrom(host: TracedHost, trace: LocalTrace, signal: Abo
   const balance = wrongBalance(host, container, resolution);
   const tasks = await traceTasks(host, trace, endpoints, resolution, signal);
   const outside = resolution.others.length > 0 ? await traceOutside(host, trace, resolution.others) : [];
-  const cause = resolution.cause ?? balance ?? lackOfPorts(host, trace, resolution);
+  const cause =
+    resolution.cause ?? balance ?? lackOfTasks(host, request, resolution) ?? lackOfPorts(host, trace, resolution);
   const all = [...tasks, ...outside];
   return {
     version: 1,
@@ -66,10 +68,13 @@ async function resolveTarget(
     networks: endpoints.map(({ network }) => network),
     family,
     destinations: endpoints.flatMap(({ network }) => destinationsOn(host.records, network.id)),
+    vacancies: (host.waits?.().vacancies ?? []).filter(
+      (each) => hasNoTask(each) && endpoints.some(({ network }) => network.id === each.networkId),
+    ),
     known,
     names,
   };
-  const direct = directTarget(target, context);
+  const direct = directTarget(target, context) ?? virtualTarget(target, context);
   if (direct !== undefined) return direct;
   if (isIP(target) !== 0) return { text: `${target} is no task on these networks.`, tasks: [], others: [target] };
   const answer = await lookUp(container.networkNamespace, target, family, signal);
@@ -97,6 +102,16 @@ function wrongBalance(host: TracedHost, container: OverlayContainer, { tasks }: 
     because: surplus.length > 0 ? `${surplus.join(', ')} is no task of this service any more` : 'tasks are missing',
     fix: `restart skeind on ${host.hostname}; its containers keep running`,
   };
+}
+
+/** Without a port, the question is only whether the tasks answer, also those that do not listen yet. */
+function lackOfTasks(
+  host: TracedHost,
+  { port, protocol }: TraceRequest,
+  { vacancy, tasks }: Resolution,
+): Cause | undefined {
+  if (vacancy === undefined || (port === 0 && tasks.length > 0)) return undefined;
+  return vacancyCause(host.hostname, 'balance', vacancy, tasks, protocol);
 }
 
 /** Probes need no local port, so they pass while the connections of the source's programs fail. */

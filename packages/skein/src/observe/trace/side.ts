@@ -8,6 +8,7 @@ import { subnetOf } from '../../net/overlay/subnets.ts';
 import type { LocalNetwork, OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
 import { peersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
+import { serves } from './program-cause.ts';
 import type { Protocol, Side } from './types.ts';
 
 /** Its routing table (net/balancer/clients/return-path.ts). */
@@ -65,6 +66,9 @@ export function readSide(host: TracedHost, ends: Ends): SideFacts {
   const holder = holderOf(host, network.id, own);
   const vni = network.subnets[position]?.vni ?? 0;
   const link = routes.links.get(vxlanName(position));
+  const inside = holder ? insideOf(holder.container, holder.endpoint, ends) : null;
+  const isClosed = ends.protocol === 'tcp' && ends.port !== 0 && !inside?.listeners.some((each) => serves(each, own));
+  const waitsMs = holder && isClosed ? host.waits?.().newTasks.get(holder.container.containerId) : undefined;
   return {
     node: host.hostname,
     vtep: tunnel?.local ?? '',
@@ -83,7 +87,8 @@ export function readSide(host: TracedHost, ends: Ends): SideFacts {
           interfaceName: holder.endpoint.interfaceName,
         }
       : null,
-    inside: holder ? insideOf(holder.container, holder.endpoint, ends) : null,
+    inside,
+    ...(waitsMs !== undefined && { waitsMs }),
     record: record ? { mac: record.mac, vtep: record.vtep } : null,
     rows,
     fastPath: holder ? fastPathOf(namespace, routes, holder.container.containerId, network.id, vni, other) : null,

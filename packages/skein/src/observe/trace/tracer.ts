@@ -77,7 +77,9 @@ export class Tracer {
     const nodes = this.#host.nodes();
     const tasks = await Promise.all(nodes.map((node) => this.#enter(node, port, false, signal)));
     // The others usually fail for the same reason.
-    const failing = tasks.flatMap(({ state }, place) => (state === 'ok' ? [] : [place])).slice(0, maximumDiagnoses);
+    const failing = tasks
+      .flatMap(({ state, cause }, place) => (state === 'ok' || cause ? [] : [place]))
+      .slice(0, maximumDiagnoses);
     await Promise.all(
       failing.map(async (place) => {
         const node = nodes[place];

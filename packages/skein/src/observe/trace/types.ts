@@ -33,6 +33,8 @@ export type Cause = {
   readonly hops: readonly Hop[];
   readonly because?: string | undefined;
   readonly fix?: string | undefined;
+  /** Nothing is lost: the connection waits for a task or for its port, at most for this many milliseconds. */
+  readonly waitsMs?: number | undefined;
 };
 
 export type TracedTask = {
@@ -149,6 +151,8 @@ export type Side = {
   readonly port?: number;
   /** Address of the host outside of the WireGuard tunnel. Only if its VTEP is inside. */
   readonly outerAddress?: string | undefined;
+  /** Its endpoint is a new task that has not opened the TCP port. Connections wait for at most this many milliseconds. */
+  readonly waitsMs?: number | undefined;
   readonly seen: readonly Sighting[];
   readonly drops: readonly Drop[];
 };

@@ -250,3 +250,17 @@ test('packets of a container to itself are routed over lo, which is not a fault'
   assert.deepEqual(lost('none'), []);
   assert.deepEqual(lost('refused'), ['program']);
 });
+
+test("a connection waits for a new task's closed port, unless its packets are lost before", () => {
+  const drops: Drop[] = [
+    { where: 'container', way: 'back', rule: 'table inet skein-wait, chain output, handle 3', text: 'drop' },
+  ];
+  const closed = { ...inside(side(1, []), { listeners: [] }), drops };
+  const { hops, because, waitsMs } = explain(evidence(4, {}, { ...closed, waitsMs: 11_500 }));
+  assert.deepEqual(
+    [hops.at(-1)?.text, because, waitsMs],
+    ['no program listens on port 80', 'web.1 is new, so the connection waits for the port to open (12 s left)', 11_500],
+  );
+  assert.equal(explain(evidence(4, {}, closed)).hops.at(-1)?.text, 'no program listens on port 80');
+  assert.equal(explain(evidence(2, {}, { ...closed, waitsMs: 11_500 })).waitsMs, undefined);
+});

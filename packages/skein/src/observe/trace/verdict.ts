@@ -28,7 +28,7 @@ export function explain(evidence: Evidence): Cause {
     const silent = causeAtProgram(evidence, far, hops);
     return silent === undefined ? { hops } : { hops: [silent.hop], because: silent.because, fix: silent.fix };
   }
-  const finish = ({ hop, because, fix }: Finding): Cause => ({ hops: [...hops, hop], because, fix });
+  const finish = ({ hop, ...rest }: Finding): Cause => ({ hops: [...hops, hop], ...rest });
   if (source.address === target.address) {
     hops.push(ok(near.node, 'lo', `${source.name} connects to itself: the packet stays in the container`));
     const lost = problem === 'none' ? undefined : causeAtProgram(evidence, far ?? near, hops);

@@ -6,6 +6,7 @@ export interface Finding {
   readonly hop: Hop;
   readonly because?: string | undefined;
   readonly fix?: string | undefined;
+  readonly waitsMs?: number | undefined;
 }
 
 export const ok = (node: string, place: string, text: string): Hop => ({ node, place, text, state: 'ok' });
@@ -17,6 +18,11 @@ export const here = (node: string, place: string, text: string, details?: readon
   state: 'here',
   ...(details && { details }),
 });
+
+export const waitsForPort = 'waits for the port to open';
+
+/** `27 s left` */
+export const timeLeft = (milliseconds: number): string => `${Math.ceil(milliseconds / 1000)} s left`;
 
 /** `NEIGH_FAILED` → `neigh failed`. */
 export const nameOfDrop = ({ text }: Pick<Drop, 'text'>): string => text.toLowerCase().replaceAll('_', ' ');
