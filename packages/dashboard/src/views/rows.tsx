@@ -138,6 +138,7 @@ function TraceButton({ flow }: { readonly flow: Flow }) {
 export function FlowState({ flow }: { readonly flow: Flow }) {
   if (flow.state === 'failing') return <span class="state failing">{share(flow.failedShare ?? 0)} fail</span>;
   if (flow.state === 'degraded') return <span class="state degraded">{share(flow.retransmitShare)} lost</span>;
+  if (flow.connections.waits) return <span class="state">waits for a task</span>;
   return null;
 }
 
@@ -169,6 +170,7 @@ export function FlowRow({
           {count(connections.attempts / Math.max(seconds, 1))} per second
           {failuresOf(flow) > 0 &&
             `; ${count(connections.unanswered)} not answered, ${count(connections.refusals)} refused`}
+          {connections.waits !== undefined && `; ${count(connections.waits)} waited for a task`}
         </dd>
         <dt>To server</dt>
         <dd>{bytesPerSecond(flow.toServer.bytes, seconds)}</dd>

@@ -103,7 +103,14 @@ function flowCells(flow: Flow): readonly Cell[] {
     text(flow.client),
     text(serverText(flow)),
     number(flow.connections.attempts / Math.max(seconds, 1)),
-    number(failuresOf(flow), flow.state === 'failing' ? <FlowState flow={flow} /> : share(flow.failedShare ?? 0)),
+    number(
+      failuresOf(flow),
+      flow.state === 'failing' || (flow.state === 'healthy' && flow.connections.waits) ? (
+        <FlowState flow={flow} />
+      ) : (
+        share(flow.failedShare ?? 0)
+      ),
+    ),
     number(flow.retransmitShare, flow.state === 'degraded' ? <FlowState flow={flow} /> : share(flow.retransmitShare)),
     number(flow.toServer.bytes, bytesPerSecond(flow.toServer.bytes, seconds)),
     number(flow.toClient.bytes, bytesPerSecond(flow.toClient.bytes, seconds)),

@@ -23,6 +23,8 @@ export function openTraffic(
     events,
     logger: log('traffic'),
     records: diagnosis.records,
+    waits: () => balancer.inspectWaits(),
+    isNode: (address) => [diagnosis.node(), ...diagnosis.queries.nodes()].some((node) => node.address === address),
     nodeName: (owner) => {
       const peer = diagnosis.gossip()?.peers.find(({ name }) => name === owner);
       return peer === undefined ? '' : hostnameIn(peer.meta) || parseAddress(peer.address, 0).host;

@@ -121,6 +121,7 @@ function trafficMetrics(totals: readonly Total[]): Metric[] {
       'TCP connections that ended with an error at the client: refused, unreachable, no local port.',
     ),
     connections('unanswered', 'TCP connections without an answer after one second.'),
+    connections('waits', 'TCP connections that have waited for a task for a second or more.'),
     connections('resets', 'TCP connections that one side has reset.'),
     summed('skein_tcp_retransmits_total', 'TCP segments that were sent again.', totals, {
       name: 'retransmits',

@@ -77,6 +77,7 @@ export const fakeUsage: EngineOptions['usage'] = {
 
 const counts = {
   errors: 0,
+  waits: 0,
   bytes: 100,
   packets: 2,
   attempts: 1,

@@ -13,6 +13,7 @@ import { printableData } from '../output/terminal.ts';
 
 const nanosecondsPerSecond = 1e9;
 const percent = 100;
+const waitWords = 'waits for a task';
 
 export const flows = command(
   'flows [OPTIONS]',
@@ -38,7 +39,7 @@ export const flows = command(
     out.write(
       format === 'json'
         ? `${jsonText(report, true)}\n`
-        : flowsTable(printableData(report)) + denialsText(printableData(report)),
+        : flowsTable(printableData(report)) + waitsText(printableData(report)) + denialsText(printableData(report)),
     );
     if (format === '') err.write(missingText(printableData(report)));
   },
@@ -70,7 +71,7 @@ async function follow({ client, out, err }: Context, flags: Flags): Promise<void
 
 /** `14:31:02  web.1 -> db.3:5432  no reply  3 connections` */
 function eventLine(flow: Flow, seconds: number): string {
-  const { refusals, unanswered, otherErrors = 0 } = flow.connections;
+  const { refusals, unanswered, otherErrors = 0, waits = 0 } = flow.connections;
   const time = new Date().toTimeString().slice(0, 8);
   const place = flow.clientNodes.length > 0 ? `, ${flow.clientNodes.join()} to ${flow.serverNodes.join() || '?'}` : '';
   const connections = (count: number): string => `${count} connection${count === 1 ? '' : 's'}${place}`;
@@ -84,7 +85,9 @@ function eventLine(flow: Flow, seconds: number): string {
     ? [failure[0], connections(failure[1])]
     : flow.state === 'degraded'
       ? ['lost', `${flow.retransmits} packets were sent again${place}`]
-      : ['ok', `${rate(flow.toServer.bytes, seconds)} to server, ${rate(flow.toClient.bytes, seconds)} to client`];
+      : waits > 0
+        ? [waitWords, connections(waits)]
+        : ['ok', `${rate(flow.toServer.bytes, seconds)} to server, ${rate(flow.toClient.bytes, seconds)} to client`];
   return `${time}  ${`${flow.client} -> ${serverOf(flow)}`.padEnd(32)}  ${what.padEnd(8)}  ${detail}`;
 }
 
@@ -112,6 +115,17 @@ export const denialCells = (denial: Denial): string[] => [
 /** @returns a second table, if policy rules have denied something. */
 const denialsText = ({ denials = [] }: FlowsReport): string =>
   denials.length === 0 ? '' : `\n${alignColumns([denialHeaders, ...denials.map(denialCells)], denialHeaders.length)}`;
+
+/** @returns a line for each flow whose connections have waited. */
+function waitsText({ flows: all, seconds }: FlowsReport): string {
+  const lines = all.flatMap((flow) => {
+    const { waits = 0 } = flow.connections;
+    return waits === 0
+      ? []
+      : `${flow.client} -> ${serverOf(flow)} ${waitWords}: ${waits} connection${waits === 1 ? '' : 's'} in the last ${Math.round(seconds)} s\n`;
+  });
+  return lines.length === 0 ? '' : `\n${lines.join('')}`;
+}
 
 const missingText = ({ missing }: FlowsReport): string =>
   missing.map(({ node, reason }) => `Not counted: ${node} (${reason})\n`).join('');

@@ -132,6 +132,8 @@ export type HostFacts = {
   readonly rivals?: readonly { readonly address: string; readonly mac: string }[];
   /** Published TCP ports of another node that did not answer its probes. */
   readonly silentPorts?: readonly { readonly address: string; readonly port: number; readonly service: string }[];
+  /** Virtual IPs, and ports of the mesh as `tcp-80`, without a task. Connections wait for `leftMs`, or are refused if it is 0. */
+  readonly vacancies?: readonly { readonly key: string; readonly service: string; readonly leftMs: number }[];
   /** Volume plugins that do not work. */
   readonly plugins?: readonly { readonly name: string; readonly fault: string; readonly volumes: readonly string[] }[];
   /** Standalone containers that are unhealthy, or that keep restarting. */
@@ -270,6 +272,8 @@ export type ContainerFacts = {
     readonly expected: readonly string[];
     readonly actual: readonly string[];
   }[];
+  /** It is a new task: connections to its closed ports wait for at most this many milliseconds. */
+  readonly waitsMs?: number | undefined;
   /** Its listening TCP sockets. Absent if they are unknown, or too many. */
   readonly listening?: readonly { readonly address: string; readonly port: number }[];
   /** Listening sockets with more waiting connections than they accept. */
@@ -465,6 +469,8 @@ export type TrafficFacts = {
     readonly refusals: number;
     readonly unanswered: number;
     readonly otherErrors?: number;
+    /** Connections that have waited for a task, or for a new task's port. Absent if none has in the whole minute. */
+    readonly waits?: number;
     readonly retransmits: number;
   };
 };

@@ -1,5 +1,6 @@
 /** Names for the addresses and ports of this host's networks. */
 import { join } from 'node:path';
+import type { Vacancy } from '../../net/balancer/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { linkAlias, networkNamespaceName, plainAddress } from '../../net/links/index.ts';
 import { subnetsOf } from '../../net/overlay/index.ts';
@@ -49,6 +50,7 @@ export function partyOf(containerName: string, node: string): Party {
 /** The names at one moment. */
 export class Endpoints {
   readonly #sources: EndpointSources;
+  readonly #vacancies: readonly Vacancy[];
   readonly #networks: ReadonlyMap<string, LocalNetwork>;
   /** By container ID. What the entrance to the routing mesh sends comes from the outside. */
   readonly #containers = new Map<string, Party>([[ingressSandboxId, outside]]);
@@ -59,7 +61,8 @@ export class Endpoints {
   /** Gossip's name → host name. */
   readonly #nodes = new Map<string, string>();
 
-  constructor(sources: EndpointSources) {
+  constructor(sources: EndpointSources, vacancies: readonly Vacancy[] = []) {
+    this.#vacancies = vacancies;
     this.#sources = sources;
     const networks = sources.overlay.networks();
     this.#networks = new Map(networks.map((each) => [each.network.id, each]));
@@ -117,6 +120,16 @@ export class Endpoints {
     return { name: '', task: '', node: '', address };
   }
 
+  /** @returns the tasks on this host's networks whose nodes say where they listen. */
+  listeningTasks(): (NamedAddress & { readonly networkId: string })[] {
+    return [...this.#networks.keys()].flatMap((networkId) =>
+      [...this.#sources.records(endpointTable, networkId)].flatMap(({ value }) => {
+        const record = decoded(value);
+        return record && (record.warmsUp || record.openPorts.length > 0) ? { ...record, networkId } : [];
+      }),
+    );
+  }
+
   /** The containers on docker_gwbridge. What the mesh forwards is counted on the ingress network. */
   #gateways() {
     const all = this.#sources.overlay.gatewayNetwork()?.endpoints ?? [];
@@ -131,6 +144,9 @@ export class Endpoints {
 
   #read(networkId: string): ReadonlyMap<string, Party> {
     const found = new Map<string, Party>();
+    // A virtual IP without tasks has no record in gossip.
+    for (const { networkId: id, key, service } of this.#vacancies)
+      if (id === networkId) found.set(key, { name: service, task: service, node: '' });
     for (const { value, owner } of this.#sources.records(endpointTable, networkId)) {
       const record = decoded(value);
       if (record === undefined) continue;
@@ -155,6 +171,8 @@ interface NamedAddress {
   readonly service: string;
   readonly address: string;
   readonly virtualIp: string;
+  readonly warmsUp: boolean;
+  readonly openPorts: readonly number[];
 }
 
 /** Gossip keeps the bytes of a record until it changes. */
@@ -165,8 +183,8 @@ function decoded(value: Uint8Array): NamedAddress | undefined {
   if (known !== undefined) return known;
   const record = decodeRecord(value);
   if (record === undefined || record.name === '') return undefined;
-  const { name, serviceName: service, endpointIp: address, virtualIp } = record;
-  const result = { name, service, address, virtualIp: virtualIp === '<nil>' ? '' : virtualIp };
+  const { name, serviceName: service, endpointIp: address, virtualIp, warmsUp, openPorts } = record;
+  const result = { name, service, address, warmsUp, openPorts, virtualIp: virtualIp === '<nil>' ? '' : virtualIp };
   cache.set(value, result);
   return result;
 }

@@ -70,6 +70,7 @@ class Sum {
   #connections = { attempts: 0, accepts: 0, refusals: 0, unanswered: 0, resets: 0 };
   #retransmits = 0;
   #errors = 0;
+  #waits = 0;
 
   constructor(client: string, server: string) {
     this.#client = client;
@@ -93,6 +94,7 @@ class Sum {
     this.#retransmits += counts.retransmits;
     // Earlier releases do not send them.
     this.#errors += counts.errors ?? 0;
+    this.#waits += counts.waits ?? 0;
   }
 
   flow(): Flow {
@@ -115,7 +117,12 @@ class Sum {
       serverNodes: [...this.#nodes.server].sort(),
       toServer: this.#toServer,
       toClient: this.#toClient,
-      connections: { ...this.#connections, attempts, ...(otherErrors > 0 && { otherErrors }) },
+      connections: {
+        ...this.#connections,
+        attempts,
+        ...(otherErrors > 0 && { otherErrors }),
+        ...(this.#waits > 0 && { waits: this.#waits }),
+      },
       retransmits: this.#retransmits,
       failedShare,
       retransmitShare,

@@ -1,7 +1,9 @@
 /** Reads the counters of this host, and gives them names. */
 import type { NetworkNamespace } from '@skein/netlink';
 import { type EventBus, errorText, everyTick, type Logger, noteBpfRefusal } from '../../base/index.ts';
+import type { WaitReport } from '../../net/balancer/index.ts';
 import { linkAlias, plainAddress } from '../../net/links/index.ts';
+import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { Attempts, pairOf } from './attempts.ts';
 import { isClient } from './direction.ts';
 import { Dropped, type DroppedPackets, inodeOf } from './dropped.ts';
@@ -14,6 +16,7 @@ import type { PairCount, PortCounters } from './kernel/ports.ts';
 import { type Loss, noCounts } from './kernel/records.ts';
 import type { CountedTarget, FailedTarget } from './kernel/targets.ts';
 import { type Total, Totals } from './totals.ts';
+import { type Waited, Waits } from './waits.ts';
 
 /** `auto` = on if the kernel supports it. */
 export type CountingMode = 'auto' | 'off';
@@ -27,12 +30,20 @@ export interface LocalTrafficOptions extends EndpointSources {
   readonly mode: CountingMode;
   readonly events: EventBus;
   readonly logger: Logger;
+  readonly waits?: () => WaitReport;
+  /** @returns whether a node of the swarm has this address. */
+  readonly isNode?: (address: string) => boolean;
 }
 
 /** @returns undefined if the socket is not on a counted network. */
 type SocketEnds = (
   socket: Pick<Loss, 'namespace' | 'source' | 'destination'>,
 ) => Omit<Way, 'toServer' | 'ports'> | undefined;
+
+/** @returns whether the connections of this socket have waited for a task since the last reading. */
+type HasWaited = (socket: Pick<Loss, 'namespace' | 'source' | 'destination' | 'port'>) => boolean;
+
+const noWaits: WaitReport = { vacancies: [], newTasks: new Map(), waitMs: new Map() };
 
 export class LocalTraffic implements Disposable {
   readonly #options: LocalTrafficOptions;
@@ -44,6 +55,7 @@ export class LocalTraffic implements Disposable {
   readonly #history = new History(steadyTime());
   readonly #totals = new Totals();
   readonly #dropped = new Dropped();
+  readonly #waits = new Waits(steadyTime());
   /** Names of endpoints that may have ended. BOUNDED by `rememberedMs`. */
   readonly #remembered = new Map<string, { readonly party: Party; readonly seen: number }>();
   #lastReading = 0;
@@ -135,19 +147,25 @@ export class LocalTraffic implements Disposable {
     if (this.#counters === undefined || now - this.#lastReading < intervals.shortestMs) return;
     this.#lastReading = now;
     try {
-      const endpoints = new Endpoints(this.#options);
+      const waits = this.#options.waits?.() ?? noWaits;
+      const endpoints = new Endpoints(this.#options, waits.vacancies);
+      const waited = this.#waits.read(now, waits, endpoints.listeningTasks());
       this.#follow(endpoints);
       const { pairs, rest } = this.#counters.read();
       const losses = this.#losses?.take() ?? [];
-      const ways = pairs.flatMap((pair) => this.#wayOf(pair, endpoints, now));
-      const failed = this.#losses?.targets?.read(now) ?? [];
-      if (this.#counters.knowsPeers && losses.length + failed.length > 0) {
-        const endsOf = this.#socketEnds(endpoints, now);
-        ways.push(...lossesOf(losses, ways, endsOf), ...errorsOf(failed, endsOf));
-      }
+      const ways = pairs.flatMap((pair) => this.#wayOf(withoutWaiting(pair, waited), endpoints, now));
+      const endsOf = this.#socketEnds(endpoints, now);
+      const hasWaited = this.#hasWaited(waited, endsOf);
+      const failed = this.#losses?.targets?.read(now, hasWaited) ?? [];
+      if (this.#counters.knowsPeers)
+        ways.push(...lossesOf(losses, ways, endsOf, hasWaited), ...errorsOf(failed, endsOf));
       const { overlay } = this.#options;
-      this.#dropped.add(this.#losses?.takeDrops() ?? [], overlay, endpoints.counted(), (id) =>
-        endpoints.networkName(id),
+      this.#dropped.add(
+        this.#losses?.takeDrops() ?? [],
+        overlay,
+        endpoints.counted(),
+        (id) => endpoints.networkName(id),
+        waited.networkIds,
       );
       this.#history.add(now, ways, rest);
       this.#totals.add(now, ways, rest);
@@ -181,11 +199,20 @@ export class LocalTraffic implements Disposable {
     return party;
   }
 
-  #socketEnds(endpoints: Endpoints, now: number): SocketEnds {
-    const containers = new Map(
-      this.#options.overlay.containers().map((container) => [inodeOf(container.networkNamespace), container]),
-    );
+  #hasWaited(waited: Waited, endsOf: SocketEnds): HasWaited {
     return (socket) => {
+      const { destination, port } = socket;
+      const networkId = endsOf(socket)?.networkId ?? gatewayId;
+      if (networkId === gatewayId) return waited.atMeshPort(port) && this.#options.isNode?.(destination) === true;
+      return waited.atVirtualIp(networkId, destination) || waited.atClosedPort(networkId, destination, port);
+    };
+  }
+
+  #socketEnds(endpoints: Endpoints, now: number): SocketEnds {
+    // Most readings have no socket to look up.
+    let containers: Map<number, OverlayContainer> | undefined;
+    return (socket) => {
+      containers ??= new Map(this.#options.overlay.containers().map((each) => [inodeOf(each.networkNamespace), each]));
       const container = containers.get(socket.namespace);
       const endpoint = container?.endpoints.find(({ address }) => plainAddress(address) === socket.source);
       const isOutside = container?.gateway !== undefined && plainAddress(container.gateway.address) === socket.source;
@@ -201,8 +228,20 @@ export class LocalTraffic implements Disposable {
   }
 }
 
+/** A connection that waits at a virtual IP counts as an attempt when its SYN goes to a task. */
+function withoutWaiting(pair: PairCount, waited: Waited): PairCount {
+  return waited.atVirtualIp(pair.networkId, pair.key.peer)
+    ? { ...pair, counts: { ...pair.counts, attempts: 0 } }
+    : pair;
+}
+
 /** Assigns segments that were sent again to the conversations of their sockets. */
-function lossesOf(losses: readonly Loss[], counted: readonly CountedWay[], endsOf: SocketEnds): CountedWay[] {
+function lossesOf(
+  losses: readonly Loss[],
+  counted: readonly CountedWay[],
+  endsOf: SocketEnds,
+  hasWaited: HasWaited,
+): CountedWay[] {
   const attempts = new Attempts(counted);
   const ways = Map.groupBy(
     counted.map(({ way }) => way).filter(({ protocol }) => protocol === 'tcp'),
@@ -215,10 +254,11 @@ function lossesOf(losses: readonly Loss[], counted: readonly CountedWay[], endsO
     const toServer = isClient(loss, between);
     const ports = loss.connecting ? [loss.port] : (between.find((each) => each.toServer === toServer)?.ports ?? []);
     const way = { ...ends, toServer, ports };
-    const counts = loss.connecting
-      ? { ...noCounts, attempts: attempts.correction(way, loss), unanswered: loss.unanswered }
-      : { ...noCounts, retransmits: loss.segments };
-    return [{ way, counts }];
+    if (!loss.connecting) return [{ way, counts: { ...noCounts, retransmits: loss.segments } }];
+    const [unanswered, waits] = hasWaited(loss) ? [0, loss.unanswered] : [loss.unanswered, 0];
+    return [
+      { way, counts: { ...noCounts, attempts: attempts.correction(way, { ...loss, unanswered }), unanswered, waits } },
+    ];
   });
 }
 

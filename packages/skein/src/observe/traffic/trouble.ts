@@ -21,9 +21,9 @@ export function troubleIn(
     const latest = new Map(flowsBy(recent, names).map((flow) => [`${flow.client} ${flow.server}`, flow]));
     return flowsBy(minute, names).flatMap((flow) => {
       const { client, server, ports, addresses, connections, retransmits, retransmitShare } = flow;
-      const { attempts, accepts, refusals, unanswered, otherErrors = 0 } = connections;
+      const { attempts, accepts, refusals, unanswered, otherErrors = 0, waits = 0 } = connections;
       const service = level === 'task' ? serviceOfTask.get(server) || server : server;
-      const isFine = refusals + unanswered + otherErrors + retransmits === 0 && (attempts === 0 || accepts > 0);
+      const isFine = refusals + unanswered + otherErrors + retransmits + waits === 0 && (attempts === 0 || accepts > 0);
       if (isFine || (level === 'task' && service === server)) return [];
       const last = latest.get(`${client} ${server}`);
       return {
@@ -37,6 +37,7 @@ export function troubleIn(
           refusals: last?.connections.refusals ?? 0,
           unanswered: last?.connections.unanswered ?? 0,
           ...(otherErrors > 0 && { otherErrors: last?.connections.otherErrors ?? 0 }),
+          ...(waits > 0 && { waits: last?.connections.waits ?? 0 }),
           retransmits: last?.retransmits ?? 0,
         },
       };

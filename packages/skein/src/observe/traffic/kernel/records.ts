@@ -24,6 +24,8 @@ export const counts = [
   'retransmits',
   // Connections that ended with an error at the client.
   'errors',
+  // Connections that have waited for a task for a second or more. They are not `unanswered`.
+  'waits',
 ] as const;
 export type Counts = { readonly [Name in (typeof counts)[number]]: number };
 export const noCounts: Counts = {
@@ -36,6 +38,7 @@ export const noCounts: Counts = {
   unanswered: 0,
   retransmits: 0,
   errors: 0,
+  waits: 0,
 };
 
 /** Packets in one direction between an endpoint and a peer. */

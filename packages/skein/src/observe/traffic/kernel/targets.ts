@@ -32,8 +32,11 @@ export class Targets {
     this.#map = map;
   }
 
-  /** @returns the outcomes since the last reading. */
-  read(now: number): CountedTarget[] {
+  /**
+   * @param waits whether connections to the target have waited for a task. Their silence is no failure.
+   * @returns the outcomes since the last reading.
+   */
+  read(now: number, waits: (target: Target) => boolean = () => false): CountedTarget[] {
     const found = this.#map.entries();
     const keptMs = found.length > crowded ? 0 : windowMs;
     const entries = new Map<string, Entry>();
@@ -42,14 +45,16 @@ export class Targets {
       const before = this.#entries.get(text);
       const { outcomes: total, isRecovered } = decodeOutcomes(value);
       // The counters have 32 bits.
-      const outcomes = outcomesBy((name) => (total[name] - (before?.total[name] ?? 0)) >>> 0);
+      const all = outcomesBy((name) => (total[name] - (before?.total[name] ?? 0)) >>> 0);
+      const target = before?.target ?? decodeTarget(key);
+      const outcomes =
+        all.unanswered + all.abandoned > 0 && waits(target) ? { ...all, unanswered: 0, abandoned: 0 } : all;
       const hasFailed = Object.values({ ...outcomes, connected: 0 }).some((count) => count > 0);
       const lastFailure = hasFailed ? now : (before?.lastFailure ?? now);
       if (now - lastFailure > keptMs) {
         this.#map.delete(key);
         return [];
       }
-      const target = before?.target ?? decodeTarget(key);
       const readings = (before?.readings ?? []).filter(({ time }) => now - time < windowMs);
       if (hasFailed || outcomes.connected > 0) readings.push({ time: now, outcomes });
       entries.set(text, { target, total, readings, lastFailure, isRecovered });
