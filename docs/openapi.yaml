@@ -1441,6 +1441,9 @@ components:
           type: string
         fix:
           type: string
+        waitsMs:
+          description: "Nothing is lost: the connection waits for a task or for its port, at most for this many milliseconds."
+          type: number
     ClusterDisks:
       type: object
       required:
@@ -2108,6 +2111,9 @@ components:
         otherErrors:
           description: "Failed at the client in another way: no free local port, an ICMP error, a virtual IP without tasks. Absent if 0."
           type: number
+        waits:
+          description: Have waited for a second or more for a task, or for a new task's port. That is no failure. Absent if 0.
+          type: number
         resets:
           description: Ended by one side before both had closed them.
           type: number
@@ -2194,6 +2200,9 @@ components:
                 type: array
                 items:
                   type: string
+        waitsMs:
+          description: "It is a new task: connections to its closed ports wait for at most this many milliseconds."
+          type: number
         listening:
           description: Its listening TCP sockets. Absent if they are unknown, or too many.
           type: array
@@ -3634,6 +3643,22 @@ components:
                 type: number
               service:
                 type: string
+        vacancies:
+          description: Virtual IPs, and ports of the mesh as `tcp-80`, without a task. Connections wait for `leftMs`, or are refused if it is 0.
+          type: array
+          items:
+            type: object
+            required:
+              - key
+              - service
+              - leftMs
+            properties:
+              key:
+                type: string
+              service:
+                type: string
+              leftMs:
+                type: number
         plugins:
           description: Volume plugins that do not work.
           type: array
@@ -5053,6 +5078,9 @@ components:
             unanswered:
               type: number
             otherErrors:
+              type: number
+            waits:
+              description: Connections that have waited for a task, or for a new task's port. Absent if none has in the whole minute.
               type: number
             retransmits:
               type: number

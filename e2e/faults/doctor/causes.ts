@@ -143,6 +143,27 @@ export async function findCauses(t: TestContext, cluster: Cluster): Promise<void
     assert.deepEqual([flow.ports, flow.serverNodes, flow.state], [['80/tcp'], ['node2'], 'healthy']);
   });
 
+  await t.test('trace, flows and the doctor say that a connection waits for a task', async () => {
+    const says = (line: string, pattern: RegExp) =>
+      until(
+        `${line} says ${pattern}`,
+        async () => assert.match((await cluster.runAsync('node1', line)).stdout, pattern) ?? true,
+      );
+    cluster.must('node1', `${create} --name late --network shop -p 9092:80 -l skein.wait=10m --init ubuntu sleep 1d`);
+    await says('skein trace web late:80', /^WAIT .* waits for a task of late \(\d+ s left\).*port to open/ms);
+    await Promise.all([
+      says('skein trace outside :9092', /^WAIT +node2:9092 +node2 +waits for a task$/m),
+      cluster.runAsync('node1', inTask('web', 'timeout', '2', 'wget', '-q', 'http://late')),
+      says('skein flows', /^web +late:80 +\S+ +- +- .*^web -> late:80 waits for a task: 1 connection /ms),
+    ]);
+    const { findings } = await examine(cluster, { Only: ['traffic', 'balancing', 'ports', 'records'] });
+    const aboutIt = findings.filter(({ subject }) => subject.includes('late'));
+    assert.deepEqual(linesOf(aboutIt), ['traffic: web waits for a task of late']);
+    cluster.must('node1', 'docker service scale --detach late=0');
+    await says('skein trace web late:80', /late has no task, so connections are refused/);
+    cluster.must('node1', 'docker service rm late');
+  });
+
   for (const { names, findings } of faults) {
     await t.test(`the doctor finds ${names.join(', ')}`, async () => {
       const injected: string[] = [];

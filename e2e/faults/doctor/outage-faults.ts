@@ -89,7 +89,7 @@ export const outageFaults: readonly OutageFault[] = [
   },
   {
     name: 'the database is scaled to zero',
-    finding: /^traffic: web keeps looking up "db" in vain$/,
+    finding: /^traffic: connections from web to db fail$/,
     inject: (scene) => commands(scene, 'node1', `${update} --replicas 0 db`, `${update} --replicas 1 db`),
   },
   {

@@ -302,3 +302,26 @@ test('an address without an owner, and large packets that are lost outside, are 
   assert.match(cause(flow(lossy, { retransmits: 9 })), /192.0.2.9 open at once.* MTU/);
   assert.equal(cause(flow({ ...lossy, unanswered: 1 }, { retransmits: 9 })), '');
 });
+
+test('a wait for a task is a note while it lasts, and hides no loss', () => {
+  const waiting = onSecond({ vacancies: [{ key: '10.0.1.2', service: 'web', leftMs: 9_000 }] });
+  const [counted = assert.fail()] = flow({}, {}).traffic ?? [];
+  const waited = { traffic: [{ ...counted, recent: { ...none, waits: 5 } }] };
+  assert.deepEqual(said({ ...waiting, ...waited }), ['pass', 'cache waits for a task of web']);
+  assert.deepEqual(said(waited), ['pass']);
+  const ignored = flow({ client: 'outside', attempts: 30, accepts: 0 }, { attempts: 5 });
+  assert.deepEqual(said({ ...waiting, ...ignored }), ['pass', 'outside waits for a task of web']);
+  const lost = { attempts: 9, unanswered: 9 };
+  assert.deepEqual(said({ ...waiting, ...flow(lost, lost) }), failing);
+});
+
+test('a worker names a service without tasks that its containers keep asking for', () => {
+  const host = { ...second, containers: [], vacancies: [{ key: '10.0.1.2', service: 'web', leftMs: 0 }] };
+  const { cluster: _, ...onWorker } = { ...healthy, hosts: [host] };
+  const refused = flow({ attempts: 9, otherErrors: 9, accepts: 0 }, {});
+  const { findings } = reportOn([{ ...onWorker, ...refused }], ['traffic']);
+  assert.deepEqual(
+    findings.map(({ cause }) => cause),
+    ['no task of web runs'],
+  );
+});

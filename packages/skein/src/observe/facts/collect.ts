@@ -89,6 +89,7 @@ async function inspectHost(
   const names = await discovery.queries().catch(errorText);
   const unknown = typeof names === 'string' ? [] : names.unknown;
   const running = await sources.running();
+  const waits = sources.balancer.inspectWaits();
   const gateways = new Map(overlay.networks().map((each) => [each.network.id, gatewaysOf(each)]));
   const containers: ContainerFacts[] = [];
   const stalled = await Promise.all(reports.map(({ networkNamespace }) => stalledPortsIn(networkNamespace)));
@@ -98,6 +99,7 @@ async function inspectHost(
       ...describe(report),
       started: process?.started ?? null,
       condition: process && conditionOf(process),
+      waitsMs: waits.newTasks.get(report.containerId),
       stalledPorts: stalled[index] ?? [],
       ...inspectContainer(report, gateways, !balanced.withoutReturnPath.includes(report.containerId)),
       balances: balanced.wrong.filter(({ containerId }) => containerId === report.containerId).map(withoutContainer),
@@ -137,6 +139,9 @@ async function inspectHost(
     hang: sources.hang(),
     networks,
     containers,
+    vacancies: waits.vacancies.flatMap(({ key, service, leftMs, refuses }) =>
+      leftMs > 0 || refuses ? { key, service, leftMs } : [],
+    ),
     ...portsOf(host, balanced, reports, dataPathPort),
     repairs: [
       ...repairsOf('balancing', balanced.repairs),

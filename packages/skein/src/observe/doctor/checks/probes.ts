@@ -3,6 +3,7 @@ import type { TunnelFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';
 import { pairs } from './tunnel.ts';
+import { waitNote, waitOf } from './waits.ts';
 
 /** Share of lost probes, and the number below which a share says little. */
 const limits = { share: 0.02, lost: 2 } as const;
@@ -40,6 +41,8 @@ export function checkPublished(view: View): Finding[] {
   return [...Map.groupBy(silent, ({ port }) => port)].flatMap(([port, all]): Finding[] => {
     const [first] = all;
     if (first === undefined) return [];
+    const wait = waitOf(view, first.service, [port]);
+    if (wait !== undefined) return [waitNote(`published port ${port}`, first.service, wait)];
     const hosts = all.map(({ address }) => view.host(address)).sort();
     return [
       {

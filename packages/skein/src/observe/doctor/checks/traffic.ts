@@ -7,6 +7,7 @@ import { renewCommand, shortName, type View } from '../view.ts';
 import { clientOf, failedShare, leastFailures } from './connections.ts';
 import { althoughListening, closedPortOf } from './listening.ts';
 import { isDenied } from './policy.ts';
+import { refusesWithoutTask, waitNote, waitOf } from './waits.ts';
 
 /** Shares, and numbers below which a share says little. */
 const limits = { failed: failedShare, failures: leastFailures, retransmitted: 0.02, retransmits: 30 } as const;
@@ -18,7 +19,7 @@ export function checkTraffic(view: View): Finding[] {
   const findings = (traffic ?? [])
     .filter(({ client, server }) => !view.skipsTraffic(client) && !view.skipsTraffic(server))
     .filter((flow) => !isDenied(view, flow))
-    .flatMap((flow) => failing(view, unexplained(view, flow)) ?? lossy(flow) ?? []);
+    .flatMap((flow) => failing(view, unexplained(view, flow)) ?? lossy(flow) ?? waiting(view, flow) ?? []);
   // One finding for each pair is enough. The service comes before its tasks.
   const distinct = [...Map.groupBy(findings, ({ flow }) => `${flow?.client} ${flow?.server}`).values()].flatMap(
     (same) => same.find(({ severity }) => severity === 'fail') ?? same.find(isProblem) ?? same.slice(0, 1),
@@ -44,9 +45,10 @@ function unexplained(view: View, flow: TrafficFacts): TrafficFacts {
   const own = view.hosts
     .flatMap(({ connections }) => connections?.failed ?? [])
     .filter((each) => clientOf(each) === flow.client);
+  // A worker cannot tell errors from the refusals of new tasks on other nodes.
+  const isUnsure = view.snapshot.cluster === undefined && !refusesWithoutTask(view, flow.server);
   const known = {
-    // A worker cannot tell errors from the refusals of new tasks on other nodes.
-    ...((view.snapshot.cluster === undefined || own.some(({ portless }) => portless > 0)) && { otherErrors: 0 }),
+    ...((isUnsure || own.some(({ portless }) => portless > 0)) && { otherErrors: 0 }),
     ...(flow.server === 'outside' &&
       own.some(({ portless }) => portless === 0) && { refusals: 0, unanswered: 0, otherErrors: 0 }),
   };
@@ -71,6 +73,10 @@ function failing(view: View, flow: TrafficFacts): Finding | undefined {
   if (counts === undefined) return undefined;
   const { client, server, task } = flow;
   const common = { check: 'traffic', flow: { client, server }, remedy: remedyOf(flow) } as const;
+  // No socket of this cluster counts the waits of clients outside.
+  const isSilent = client === 'outside' && failuresOf(counts) === counts.unanswered;
+  const wait = isSilent ? waitOf(view, server, tcpPortsOf(flow)) : undefined;
+  if (wait !== undefined) return { ...waitNote(client, server, wait), flow: common.flow };
   if (isStarting(view, flow, counts))
     return { ...common, severity: 'note', subject: `${server} refuses connections while its new tasks start` };
   return {
@@ -81,6 +87,16 @@ function failing(view: View, flow: TrafficFacts): Finding | undefined {
     affects: `${failuresOf(counts)} of the last ${counts.attempts} connections${task ? ` to ${task}` : ''}`,
     ...explain(view, flow, counts),
   };
+}
+
+const tcpPortsOf = ({ ports }: TrafficFacts): number[] =>
+  ports.filter((port) => port.endsWith('/tcp')).map((port) => Number.parseInt(port, 10));
+
+/** A client may wait with a single connection, which counts only once. */
+function waiting(view: View, flow: TrafficFacts): Finding | undefined {
+  const { client, server, recent } = flow;
+  const cause = recent?.waits === undefined ? undefined : waitOf(view, server, tcpPortsOf(flow));
+  return cause === undefined ? undefined : { ...waitNote(client, server, cause), flow: { client, server } };
 }
 
 function explain(view: View, flow: TrafficFacts, counts: Counts): Pick<Finding, 'cause'> & { remedy?: string } {
@@ -99,10 +115,10 @@ function explain(view: View, flow: TrafficFacts, counts: Counts): Pick<Finding, 
     .filter(
       (each) => each.takesTraffic && clientOf(each) === server && (task === undefined || shortName(each) === task),
     );
-  const ports = flow.ports.filter((port) => port.endsWith('/tcp')).map((port) => Number.parseInt(port, 10));
+  const ports = tcpPortsOf(flow);
   const ruledOut = althoughListening(servers, ports);
   if (unanswered >= refusals + otherErrors) return { cause: `they get no answer within a second${ruledOut}` };
-  if (servers.length === 0 && view.service(server)?.replicas?.running === 0)
+  if (servers.length === 0 && (view.service(server)?.replicas?.running === 0 || refusesWithoutTask(view, server)))
     return { cause: `no task of ${server} runs`, remedy: `docker service ps --no-trunc ${server}` };
   const closed = closedPortOf(servers, ports);
   return {
