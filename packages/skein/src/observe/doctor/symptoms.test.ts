@@ -64,6 +64,7 @@ test('clients outside that get no answer count only if all nodes have counted', 
     'connections from outside to web fail',
   ]);
   assert.deepEqual(said(flow(ignored, { attempts: 5 })), ['pass']);
+  assert.deepEqual(said(flow({ ...ignored, server: 'outside', accepts: 0 }, { attempts: 5 })), ['pass']);
 });
 
 test('new tasks may refuse some connections, but not most of them, and may not ignore them', () => {

@@ -7,7 +7,7 @@ import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { Attempts, pairOf } from './attempts.ts';
 import { isClient } from './direction.ts';
 import { Dropped, type DroppedPackets, inodeOf } from './dropped.ts';
-import { type EndpointSources, Endpoints, gatewayId, type Party } from './endpoints.ts';
+import { type EndpointSources, Endpoints, gatewayId, outside, type Party } from './endpoints.ts';
 import { type CountedWay, History, steadyTime, type Way, type Window } from './history.ts';
 import { Counters, stopCounting } from './kernel/counters.ts';
 import { LinkCounters } from './kernel/link-counters.ts';
@@ -189,7 +189,9 @@ export class LocalTraffic implements Disposable {
   /** @returns who has the address, or had it some minutes ago. */
   #partyAt(networkId: string, address: string, endpoints: Endpoints, now: number): Party {
     const found = endpoints.at(networkId, address);
-    return this.#remember(`${networkId} ${address}`, found.name === '' ? undefined : found, now) ?? found;
+    // On the ingress network, a task that has just ended looks like the entrance of another node.
+    const isKnown = found.name !== '' && found !== outside;
+    return this.#remember(`${networkId} ${address}`, isKnown ? found : undefined, now) ?? found;
   }
 
   /** @returns the party, or the one that was there some minutes ago. */

@@ -18,6 +18,8 @@ export function checkTraffic(view: View): Finding[] {
   const gaps = traffic === undefined ? [{ node: 'any node', reason: 'the facts were saved without it' }] : uncounted;
   const findings = (traffic ?? [])
     .filter(({ client, server }) => !view.skipsTraffic(client) && !view.skipsTraffic(server))
+    // These went from the mesh to a task that ended before its name was read.
+    .filter(({ client, server }) => client !== 'outside' || server !== 'outside')
     .filter((flow) => !isDenied(view, flow))
     .flatMap((flow) => failing(view, unexplained(view, flow)) ?? lossy(flow) ?? waiting(view, flow) ?? []);
   // One finding for each pair is enough. The service comes before its tasks.
