@@ -1,5 +1,6 @@
 /** labels: the table of all `skein.*` labels, the checks of their values, and the warnings for those without an effect. */
 export { belongsOn, findLabel, keyForPort, keysFor, valueProblems } from './lookup.ts';
+export { nearestKey } from './nearest.ts';
 export { invalidLabel, quoted } from './problems.ts';
 export { allLabels, listItems, skeinLabels } from './table.ts';
 export type { Holder, Label, Labels } from './types.ts';

@@ -15,6 +15,18 @@ test('an unknown label gets a warning with the nearest match', () => {
   assert.equal(warningOf('secret', 'skein.foo'), 'unknown label "skein.foo" on secret db: correct it, or remove it');
 });
 
+test('swapped letters, a missing word and a word of other systems find their label', () => {
+  for (const [key, meant] of Object.entries({
+    wiat: 'wait',
+    sticky: 'balance.sticky',
+    timezone: 'schedule.timezone',
+    'publish.address': 'publish.PORT.address',
+    cron: 'schedule',
+    'policy.ingress': 'policy.from',
+  }))
+    assert.ok(warningOf('service', `skein.${key}`).includes(`did you mean "skein.${meant}"`), key);
+});
+
 test('a label on the wrong kind of object gets a warning with the right one', () => {
   for (const holder of ['container', 'standalone', 'network', 'volume', 'node', 'secret', 'config'] as const)
     assert.match(warningOf(holder, 'skein.failover'), /has no effect on .* db: set it on a service \(--label/);

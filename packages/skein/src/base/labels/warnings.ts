@@ -1,11 +1,10 @@
 /** Warns of labels that look like Skein's, but have no effect. Earlier releases accept them, so they are no errors. */
 import type { ServiceSpec } from '../engine-api/index.ts';
-import { closest } from '../text/closest.ts';
 import { printable } from '../text/printable.ts';
-import { belongsOn, findLabel, keysFor } from './lookup.ts';
+import { belongsOn, findLabel } from './lookup.ts';
+import { nearestKey } from './nearest.ts';
 import { quoted } from './problems.ts';
-import { allLabels } from './table.ts';
-import type { Holder, Label, Labels } from './types.ts';
+import type { Holder, Labels } from './types.ts';
 
 const prefix = 'skein.';
 const likePrefix = /^sk(?:ei|ie)n[._-]/i;
@@ -35,21 +34,13 @@ export function labelWarnings(holder: Holder, name: string, labels: Labels | nul
       const remedy = known.setBy ? 'only Skein sets it, so remove it' : `set it on ${places[known.on[0]]}`;
       return `label ${quoted(key)} has no effect on ${owner}: ${remedy}`;
     }
-    const meant = nearest(holder, key);
+    const meant = findLabel(nearestKey(holder, key) ?? '');
     // A key such as `skein-team` is the user's own.
     if (!meant && !key.toLowerCase().startsWith(prefix)) return [];
     const remedy = !meant || meant.on.includes(holder) ? 'correct it' : `set that on ${places[meant.on[0]]}`;
     const suggestion = meant ? ` (did you mean "${meant.key}"?)` : '';
     return `unknown label ${quoted(key)} on ${owner}${suggestion}: ${remedy}, or remove it`;
   });
-}
-
-/** Compares without the prefix, which would make all short keys similar. The holder's own labels win a tie. */
-function nearest(holder: Holder, key: string): Label | undefined {
-  const keys = [...keysFor(holder), ...allLabels.flatMap((label) => (label.setBy ? [] : label.key))];
-  const rests = keys.map((each) => each.slice(prefix.length));
-  const rest = closest(key.slice(prefix.length, 80), rests);
-  return rest === undefined ? undefined : findLabel(prefix + rest);
 }
 
 /** @returns the warnings as lines to print. */

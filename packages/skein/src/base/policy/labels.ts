@@ -1,7 +1,7 @@
 /** Reads the `skein.policy.*` labels of a service or network. */
 
 import { invalid, SkeinError } from '../errors.ts';
-import { keysFor, skeinLabels } from '../labels/index.ts';
+import { keysFor, nearestKey, skeinLabels } from '../labels/index.ts';
 import { didYouMean } from '../text/closest.ts';
 import { parseEgress, parseFrom, quoted } from './entries.ts';
 import type { Entry, Labels, Mode, Rule, Rules } from './types.ts';
@@ -71,5 +71,6 @@ function parseMode(value: string): Mode {
 
 function unknownLabel(key: string, known: readonly string[]): string {
   if (key === egressLabel) return `the label ${key} is for services: set it on the network's services`;
-  return `unknown label ${quoted(key)}${didYouMean(key, known)}: the policy labels are ${known.join(', ')}`;
+  const meant = nearestKey('service', key);
+  return `unknown label ${quoted(key)}${meant ? ` (did you mean "${meant}"?)` : ''}: the policy labels are ${known.join(', ')}`;
 }

@@ -1,11 +1,12 @@
 /** Finds the mistakes in labels for which a manager refuses a service or a network. */
-import { closest, didYouMean } from '../../base/index.ts';
+import { closest } from '../../base/index.ts';
 import {
   belongsOn,
   invalidLabel,
   keysFor,
   type Labels,
   listItems,
+  nearestKey,
   quoted,
   skeinLabels,
   valueProblems,
@@ -34,7 +35,8 @@ const meantKeys = (labels: Labels | undefined): string[] => Object.keys(labels ?
 
 function unknownLabel(key: string, holder: 'service' | 'network', similar: readonly string[] = []): string {
   const known = keysFor(holder);
-  const suggestion = didYouMean(key.slice(0, 80), [...known.filter((each) => !each.includes('PORT')), ...similar]);
+  const meant = nearestKey(holder, key, similar);
+  const suggestion = meant ? ` (did you mean "${meant}"?)` : '';
   return `unknown label ${quoted(key)}${suggestion}: ${holder}s can have ${known.join(', ')}`;
 }
 
