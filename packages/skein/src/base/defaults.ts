@@ -46,7 +46,7 @@ const table = [
     release: '0.3.0',
     scope: 'host',
     change: 'As with dockerd, a bind of the data root needs the propagation rslave or rshared',
-    risk: 'A new container with another propagation is refused',
+    risk: 'A new standalone container with another propagation is refused',
   },
   {
     name: 'limit-docker-socket',

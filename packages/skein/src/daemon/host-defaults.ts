@@ -62,16 +62,27 @@ export class HostDefaults {
     return this.#queue.run(async () => {
       const former = this.release;
       if (release === former && this.#problem === '') return;
-      try {
-        writeDefaults(this.#layout, release);
-        for (const apply of this.#followers) await apply();
-      } catch (error) {
-        this.#problem = errorText(error);
-        throw error;
-      }
-      this.#problem = '';
+      await this.#apply(() => writeDefaults(this.#layout, release));
       this.#logger.info({ release, former }, 'this host has other defaults');
     });
+  }
+
+  /** Puts the keys of daemon.json in force after a reload. An error is logged. */
+  reloaded(): void {
+    this.#queue
+      .run(() => this.#apply())
+      .catch((error: unknown) => this.#logger.error({ error: errorText(error) }, 'cannot apply the reloaded settings'));
+  }
+
+  async #apply(store?: () => void): Promise<void> {
+    try {
+      store?.();
+      for (const apply of this.#followers) await apply();
+    } catch (error) {
+      this.#problem = errorText(error);
+      throw error;
+    }
+    this.#problem = '';
   }
 
   /** Waits for an adoption under way. @returns why the last one has failed, or ''. */

@@ -59,11 +59,14 @@ export async function openProcess(
   }
   const events = new EventBus();
   const engine = { id: stored.engineId, name: hostname() };
-  const changed = (fresh: typeof settings) => setLevel(logLevelOf(fresh));
+  const changed = (fresh: typeof settings): void => {
+    setLevel(logLevelOf(fresh));
+    defaults.reloaded();
+  };
   const live = parts.use(new LiveSettings({ source, settings, events, logger: log('daemon'), engine, changed }));
+  const defaults: HostDefaults = new HostDefaults(layout, live, log('daemon'));
   await (isPurge ? keeper.dismiss() : keeper.takeOver());
   if (purpose === 'serve') await prepareServiceSockets(keeper, paths.execRoot);
-  const defaults = new HostDefaults(layout, live, log('daemon'));
   for (const warning of defaults.warnings()) log('daemon').warn(warning);
   const use = purpose === 'stop-on-copy' ? undefined : new UseRecord(paths, settings.containerd ?? '', log('state'));
   const places = { paths, layout, defaults, use, namespaceDirectory: join(paths.execRoot, 'netns') };

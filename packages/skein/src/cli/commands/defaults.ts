@@ -81,6 +81,16 @@ const lackingIn = ({ Target, Nodes, Failures }: DefaultsDiff): string[] => [
   ),
 ];
 
+/** An adoption gives the swarm and all hosts one release, so it cannot bring back hosts that differed from their swarm. */
+function wayBack({ Release, Target, Nodes }: DefaultsDiff): string {
+  const others = Nodes.filter((node) => node.Release !== Release && node.Release !== Target);
+  const hosts = others.map((node) => `${node.Node} had ${node.Release}`).join(', ');
+  return [
+    Release === Target ? '' : `\nTo go back: ${program} defaults adopt ${Release}\n`,
+    hosts && `\n${hosts}. To get a value of one host back, set its key in that host's daemon.json, and reload.\n`,
+  ].join('');
+}
+
 const adopt = command(
   'adopt [OPTIONS] [RELEASE]',
   "Give all hosts the newest defaults, or go back to a release's",
@@ -88,13 +98,12 @@ const adopt = command(
   async (context, flags, [release]) => {
     const { out, client, signal } = context;
     const before = await requireDiff(context, release);
-    const { Target, Nodes, Changes, Failures } = before;
+    const { Target, Changes, Failures } = before;
     out.write(diffText(before) + section('These nodes take the defaults later, with unknown changes:', Failures));
     if (Changes.length + Failures.length > 0 && !flags.on('force') && !(await confirm(context, '')))
       throw new CommandError('nothing has changed: answer "y", or add --force');
     await client.send(pathOf(Target));
-    const former = [before, ...Nodes].find(({ Release }) => Release !== Target);
-    if (former) out.write(`\nTo go back: ${program} defaults adopt ${former.Release}\n`);
+    out.write(wayBack(before));
     let lacking: string[] = [];
     const isInForce = async (): Promise<boolean> => {
       lacking = lackingIn(await requireDiff(context, Target));

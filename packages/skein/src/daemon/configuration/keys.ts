@@ -108,6 +108,7 @@ export const keys = {
     '--flow-cache',
     z.boolean(),
     'Let busy TCP connections of published ports bypass the firewall for 100 ms at a time (on in new installations)',
+    { reloads: true },
   ),
   flows: key(
     '--flows string',
@@ -139,6 +140,7 @@ export const keys = {
     '--limit-docker-socket',
     z.boolean(),
     "Do not serve Skein's own routes at /run/docker.sock (on in new installations)",
+    { reloads: true },
   ),
   'log-level': key(
     '-l, --log-level string',
@@ -165,6 +167,7 @@ export const keys = {
     '--report-as-docker',
     z.boolean(),
     "Give other programs Docker's version, and the names and files that monitors look for (on in new installations)",
+    { reloads: true },
   ),
   'service-devices': key(
     '--service-device list',

@@ -30,10 +30,11 @@ function adopt(store: Store, release: string): boolean[] {
   return store.view((tx) => [hasDefault(tx, 'volumes'), hasDefault(tx, 'remote-containers')]);
 }
 
-test('a swarm without a record is as old as its oldest host, and never newer than 0.4.0', () => {
+test('a swarm without a record is as old as its first upgraded host, and never newer than 0.4.0', () => {
   for (const [wanted, ...hosts] of [
-    ['0.3.0', '0.4.0', '', '0.3.0'],
-    ['migrated', '0.4.0', 'migrated'],
+    ['0.3.0', '', '0.3.0', '0.4.0'],
+    ['0.4.0', '0.4.0', '0.2.0'],
+    ['migrated', 'migrated', '0.4.0'],
     ['0.4.0', '99.0.0'],
   ]) {
     using store = oldSwarm(hosts);

@@ -4,6 +4,7 @@ import { SkeinError } from '../../base/index.ts';
 import { announcedDefaults } from '../../base/swarmkit/features.ts';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, WriteTransaction } from '../store/index.ts';
+import { createdMs } from './tasks.ts';
 
 /** `swarm update` can set these. Managers of 0.4.0 read the fields, so they hold the values in force. */
 const fields = { volumes: 'waitsForVolumes', 'remote-containers': 'answersForTasks' } as const;
@@ -26,12 +27,13 @@ export const clusterDefaults = (release: string) => ({
   answersForTasks: releaseHas(release, 'remote-containers'),
 });
 
-/** Without a record, the swarm is as old as its oldest host. */
+/** Without a record, the swarm is as old as the host that has been in it longest. Later ones may bring any release. */
 export function defaultsRelease(tx: ReadTransaction): string {
   const recorded = tx.list('cluster')[0]?.defaultsRelease;
   if (recorded) return recorded;
-  const ofHosts = new Set(tx.list('node').map((node) => node.defaultsRelease || announcedDefaults(node)));
-  return defaultReleases.find((release) => ofHosts.has(release) || release === lastUnrecorded) ?? lastUnrecorded;
+  const nodes = tx.list('node').toSorted((a, b) => createdMs(a) - createdMs(b));
+  const first = nodes.map((node) => node.defaultsRelease || announcedDefaults(node)).find(Boolean);
+  return defaultReleases.find((release) => release === first || release === lastUnrecorded) ?? lastUnrecorded;
 }
 
 /** 0.4.0 does not record a choice, which then shows only if the value is not the default. */

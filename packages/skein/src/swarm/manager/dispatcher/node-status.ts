@@ -1,5 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { type Clock, errorText, type Logger, RepeatedMessages, retryMs, type Timer } from '../../../base/index.ts';
+import { announcedDefaults } from '../../../base/swarmkit/features.ts';
 import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
@@ -176,6 +177,8 @@ export class NodeStatuses {
       if (node === undefined) return;
       const next = { ...node, status: { ...(node.status ?? create(NodeStatusSchema)), ...status } };
       if (description !== undefined) next.description = description;
+      // A host that joins with an earlier release takes no defaults. Its upgrade would otherwise change them.
+      if (description && !node.description && announcedDefaults(next) === undefined) next.defaultsRelease = '';
       if (!sameStatus(node, next)) transaction.update('node', next);
     });
   }
