@@ -89,6 +89,13 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
         for (const host of ['node1', 'node2'])
           await cluster.mustAsync(host, 'docker run --rm --network net ubuntu ping -c 1 silent');
       },
+      'a server without IPv6 refuses it at once, and a shorter wait applies to its running task': async () => {
+        await create('four', longWait, 'httpd -f -h /w -p 0.0.0.0:80');
+        await until('it runs', async () => (await count('four', 'running')) === 1);
+        assert.deepEqual(await inBoth('6:four:80'), [refused, refused]);
+        await docker('service update -d --label-add skein.wait=0 four');
+        assert.deepEqual(await inBoth('four:81'), [refused, refused]);
+      },
       'a health check passes before its interval, and early failures do not count': async () => {
         const check = '--health-cmd=/w/cgi-bin/ok --health-interval=1h --health-retries=1';
         await create(
@@ -118,7 +125,7 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
     };
     await Promise.all(Object.entries(cases).map(([title, run]) => context.test(title, run)));
   });
-  await docker('service rm first none nowhere deaf off silent checked trio');
+  await docker('service rm first none nowhere deaf off silent four checked trio');
 
   await create('web', `${onNode3} -p 8080:80 -p 8081:81`, `sleep ${startSeconds}; nc -ll -p 81 -e cat & ${serve()}`);
   const everyWay = (port: number): Callers => [
@@ -183,6 +190,10 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
   });
 
   await t.test('idle connections outlast a silent daemon, and are reset when the host is gone for good', async () => {
+    // Until then, a relay has the IPv6 clients.
+    await until('IPv6 reaches the task', async () =>
+      (await ask(cluster, outside, '[fd00:31:1::5]:8080')).join().includes('fd00:31:1::1'),
+    );
     const idle = await startCallers(cluster, 'idle', [...everyWay(81), [withBpf, 'tasks.web:81']]);
     const nodeIs = (state: string) => async () =>
       (await docker('node inspect -f {{.Status.State}} node3')).trim() === state;

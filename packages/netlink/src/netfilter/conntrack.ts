@@ -86,14 +86,19 @@ export class Conntrack implements Disposable {
     return answers.flatMap((answer) => decodeConntrack(answer.payload) ?? []);
   }
 
-  /** Returns the IPv4 flow that has these packets in either direction, or undefined. Equivalent to `conntrack -G`. */
+  /** Returns the flow that has these packets in either direction, or undefined. Equivalent to `conntrack -G`. */
   find(protocol: number, flow: ConntrackFlow): ConntrackEntry | undefined {
+    const { source, destination } = flow;
+    const family = familyOf(source);
     const original = tupleAttributes.encode({
-      addresses: { source4: flow.source, destination4: flow.destination },
+      addresses:
+        family === 'ipv4'
+          ? { source4: source, destination4: destination }
+          : { source6: source, destination6: destination },
       protocol: { number: protocol, sourcePort: flow.sourcePort, destinationPort: flow.destinationPort },
     });
     const type = messageType('conntrack', IPCTNL_MSG_CT_GET);
-    const payload = nfnetlinkPayload('ipv4', entryAttributes.encode({ original }));
+    const payload = nfnetlinkPayload(family, entryAttributes.encode({ original }));
     const answers = ignoring(['ENOENT'], () =>
       this.#connection.request({ type, payload, operation: 'IPCTNL_MSG_CT_GET' }),
     );

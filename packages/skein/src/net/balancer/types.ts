@@ -15,7 +15,8 @@ export type { PortScope, ServiceList };
 /** A task of this host that has just started, and for whose service connections wait. */
 export interface NewTask {
   readonly serviceName: string;
-  readonly waitMs: number;
+  /** @returns the service's time to wait, which may change. */
+  readonly waitMs: () => number;
   /** Called when the result of `listening` changes. */
   readonly changed: () => void;
 }

@@ -77,8 +77,8 @@ export class ContainerNetwork implements Disposable {
   /** Containers with a DNS server → whether it keeps outside names from them. BOUNDED likewise. */
   readonly #sealed = new Map<string, boolean>();
   readonly #scopeFollower: ScopeFollower;
-  /** IDs of the services for which connections wait. BOUNDED by the services of the swarm. */
-  #awaited: ReadonlySet<string> = new Set();
+  /** Service ID → how long connections wait for it, if they do. BOUNDED by the services of the swarm. */
+  #waits: ReadonlyMap<string, number> = new Map();
 
   constructor(options: ContainerNetworkOptions) {
     const { host, balancer, logger, stateDirectory } = options;
@@ -230,33 +230,33 @@ export class ContainerNetwork implements Disposable {
   }
 
   setServices(list: ServiceList): void {
-    const before = this.#awaited;
-    this.#awaited = new Set(list.services.flatMap(({ id, waitMs }) => (waitMs > 0 ? id : [])));
+    const before = new Set(this.#waits.keys());
+    this.#waits = new Map(list.services.filter(({ waitMs }) => waitMs > 0).map(({ id, waitMs }) => [id, waitMs]));
     this.#options.discovery.setServices(list);
     this.#options.balancer.setServices(list);
-    const changed = before.symmetricDifference(this.#awaited);
+    const changed = before.symmetricDifference(this.#waits);
     for (const id of this.#published) if (changed.has(this.#records.get(id)?.spec.service?.id ?? '')) this.publish(id);
   }
 
-  /** Keeps connections from a new task until it listens, at most for `waitMs`. Call it before `publish`. */
-  warmUp(containerId: string, waitMs: number, ready: () => void = () => {}): void {
+  /** Keeps connections from a new task until it listens, at most for its service's wait. Call it before `publish`. */
+  warmUp(containerId: string, ready: () => void = () => {}): void {
     const { balancer } = this.#options;
     const changed = (): void => {
       if (this.#published.has(containerId)) this.publish(containerId);
       if (!balancer.listening(containerId).warmsUp) ready();
     };
-    const serviceName = this.#records.get(containerId)?.spec.service?.name ?? '';
-    balancer.warmUp(containerId, { serviceName, waitMs, changed });
+    const { id = '', name: serviceName = '' } = this.#records.get(containerId)?.spec.service ?? {};
+    balancer.warmUp(containerId, { serviceName, waitMs: () => this.#waits.get(id) ?? 0, changed });
     changed();
   }
 
   /**
    * Lets a task that is not healthy yet be found by its own names. It gets connections only with `servesEarly`.
-   * @param waitMs how long those wait for a port that is still closed.
+   * @param isAwaited those wait for a port that is still closed.
    */
-  announce(containerId: string, waitMs = 0): void {
+  announce(containerId: string, isAwaited = false): void {
     const record = this.#records.get(containerId);
-    if (waitMs > 0 && record?.spec.service?.servesEarly) this.warmUp(containerId, waitMs);
+    if (isAwaited && record?.spec.service?.servesEarly) this.warmUp(containerId);
     if (record !== undefined) this.#options.discovery.announce(containerId, this.#namedEndpoints(record));
   }
 
@@ -280,7 +280,7 @@ export class ContainerNetwork implements Disposable {
     this.#published.add(containerId);
     const record = this.#records.get(containerId);
     const { discovery, balancer } = this.#options;
-    const listening = this.#awaited.has(record?.spec.service?.id ?? '') ? balancer.listening(containerId) : undefined;
+    const listening = this.#waits.has(record?.spec.service?.id ?? '') ? balancer.listening(containerId) : undefined;
     for (const endpoint of record === undefined ? [] : this.#topology.endpoints(record)) {
       if (record === undefined) continue;
       const published = { ...publishedEndpoint(record.spec, endpoint, balancer.scopes.node), ...listening };

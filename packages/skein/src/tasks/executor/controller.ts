@@ -98,8 +98,8 @@ export interface ControllerContext {
   readonly repeats: RepeatedMessages;
   /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
   readonly admit?: () => void;
-  /** @returns how long connections wait for a task of this service, in milliseconds. */
-  readonly waitMs?: () => number;
+  /** @returns whether connections wait for a task of this service. */
+  readonly isAwaited?: () => boolean;
   /** Resolves once the host has joined the cluster's gossip. @param options.needsLeader with a leader's keys, not with stored ones. */
   readonly joined: (signal: AbortSignal, options?: { needsLeader: boolean }) => Promise<void>;
 }
@@ -160,7 +160,6 @@ export class ContainerController implements TaskController {
   async start(signal: AbortSignal): Promise<void> {
     await this.#orShutdown(signal, async () => {
       const state = this.#context.runtime.state(this.containerId);
-      const waitMs = this.#context.waitMs?.() ?? 0;
       // An earlier daemon has started it, and it has ended since. Another start would run a job twice.
       if (state.Status === 'exited') return await this.#untilHealthy(signal);
       if (state.Running) {
@@ -179,7 +178,7 @@ export class ContainerController implements TaskController {
           const [check = 'NONE'] = this.#spec().healthcheck?.test ?? [];
           if (check !== 'NONE') this.#context.network.announce(this.containerId);
           await this.#context.network.namesSettled();
-          this.#isAwaited = waitMs > 0;
+          this.#isAwaited = this.#context.isAwaited?.() ?? false;
           await this.#context.runtime
             .start(this.containerId, { checksEarly: this.#isAwaited })
             .catch(throwStartFailure);
@@ -187,10 +186,10 @@ export class ContainerController implements TaskController {
         });
       }
       if (this.#context.runtime.state(this.containerId).Health?.Status === 'starting')
-        this.#context.network.announce(this.containerId, this.#isAwaited ? waitMs : 0);
+        this.#context.network.announce(this.containerId, this.#isAwaited);
       await this.#untilHealthy(signal);
       if (this.#isAwaited)
-        this.#context.network.warmUp(this.containerId, waitMs, () => {
+        this.#context.network.warmUp(this.containerId, () => {
           this.#isAwaited = false;
         });
       this.#context.network.publish(this.containerId);

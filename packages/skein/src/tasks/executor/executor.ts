@@ -231,7 +231,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       logger: this.#options.logger,
       repeats: this.#repeats,
       admit,
-      waitMs: () => this.#options.serviceList?.waitMsOf(task.serviceId) ?? 0,
+      isAwaited: () => this.#options.serviceList?.isAwaited(task.serviceId) ?? false,
       joined: (signal, options) => this.#options.cluster.joined(signal, options),
     });
   }

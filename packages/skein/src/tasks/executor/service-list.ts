@@ -48,9 +48,9 @@ export class NodeServiceList {
     }
   }
 
-  /** @returns how long connections wait for a task of the service, in milliseconds. */
-  waitMsOf(serviceId: string): number {
-    return this.#services.get(serviceId)?.waitMs ?? 0;
+  /** @returns whether connections wait for a task of the service. */
+  isAwaited(serviceId: string): boolean {
+    return Boolean(this.#services.get(serviceId)?.waitMs);
   }
 
   #apply({ services, removedIds, endedTasks }: ServiceListChange): void {

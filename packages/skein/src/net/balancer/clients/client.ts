@@ -12,7 +12,7 @@ import { type Backends, portKey, type ServiceKey } from '../services/service-tab
 import { Steering } from '../services/steering.ts';
 import { BalancedNamespace } from '../tables/balanced-namespace.ts';
 import type { DispatchTable } from '../tables/dispatch.ts';
-import { forgetDatagrams, forgetWaiting, translatedTo } from '../tables/flows.ts';
+import { forgetDatagrams, forgetWaiting, stillWaiting, translatedTo } from '../tables/flows.ts';
 import { type AddressFamily, roundRobinOffset } from '../tables/rules.ts';
 import { clientTable, ingressTable, ipv6ClientTable } from '../tables/tables.ts';
 import type { BalancedClient, HostScopes, IngressTarget } from '../types.ts';
@@ -164,11 +164,10 @@ export class Client implements Disposable {
       this.#translatesServices = true;
       this.program();
     }
-    return (requests) =>
-      sendSegments(
-        namespace,
-        requests.filter((request) => keys.has(endsKey(request))),
-      );
+    return (requests) => {
+      const ownRequests = requests.filter((request) => keys.has(endsKey(request)));
+      sendSegments(namespace, stillWaiting(namespace, ownRequests));
+    };
   }
 
   /** Ends the connections with tasks that have died with their host, also those that use no virtual IP. Errors are reported. */

@@ -99,7 +99,7 @@ export class Clients implements Disposable {
     const client = this.#clients.get(containerId);
     try {
       if (known || !client) return known ?? { warmsUp: false, openPorts: [] };
-      return { warmsUp: false, openPorts: openPorts(client.kernel.namespace).tcp };
+      return { warmsUp: false, openPorts: openPorts(client.kernel.namespace).fixed };
     } catch (error) {
       this.#context.report(`cannot find out at which addresses container ${containerId} listens`, error);
       return { warmsUp: false, openPorts: [] };

@@ -44,8 +44,10 @@ function tcpPortsOfIpv6(namespace: NetworkNamespace): number[] | undefined {
 }
 
 export interface OpenPorts {
-  /** The lowest of its TCP ports, without those that the kernel chooses: they differ from task to task. */
+  /** Sorted. */
   readonly tcp: readonly number[];
+  /** The lowest of them, without those that the kernel chooses: they differ from task to task. */
+  readonly fixed: readonly number[];
   /** Whether it has a server of any protocol. */
   readonly hasAny: boolean;
 }
@@ -58,10 +60,10 @@ export function openPorts(namespace: NetworkNamespace): OpenPorts {
     listListeners(namespace, protocol, maximumSockets)
       .filter(({ address }) => !/^(::1$|(::ffff:)?127\.)/.test(address))
       .map(({ port }) => port);
-  const tcp = portsOf('tcp');
+  const tcp = [...new Set(portsOf('tcp'))].sort((a, b) => a - b);
   const hasSctp = (): boolean => namespace.run(() => [...linesOf('/proc/thread-self/net/sctp/eps').take(1)].length > 0);
-  const fixed = [...new Set(tcp)].filter((port) => port < firstEphemeralPort).sort((a, b) => a - b);
-  return { tcp: fixed.slice(0, mostOpenPorts), hasAny: tcp.length > 0 || portsOf('udp').length > 0 || hasSctp() };
+  const fixed = tcp.filter((port) => port < firstEphemeralPort).slice(0, mostOpenPorts);
+  return { tcp, fixed, hasAny: tcp.length > 0 || portsOf('udp').length > 0 || hasSctp() };
 }
 
 /** @returns the ports where a UDP server in the namespace is bound to exactly this IPv4 address. */

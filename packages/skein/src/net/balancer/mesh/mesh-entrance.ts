@@ -21,7 +21,7 @@ import { type Backends, portKey, type ServiceKey } from '../services/service-tab
 import { Steering } from '../services/steering.ts';
 import { BalancedNamespace } from '../tables/balanced-namespace.ts';
 import { withHiddenRouters } from '../tables/entrance-mark.ts';
-import { translatedTo } from '../tables/flows.ts';
+import { stillWaiting, translatedTo } from '../tables/flows.ts';
 import { entranceTable, parsePortKey } from '../tables/tables.ts';
 import type { HostScopes, IngressEntrance } from '../types.ts';
 import { type Request, type Waiting, WaitingRoom } from '../waiting/waiting-room.ts';
@@ -127,7 +127,7 @@ export class MeshEntrance implements Disposable {
     sendFrames(
       this.#options.host,
       port,
-      requests.map(({ header, packet }) => Buffer.concat([header, packet])),
+      stillWaiting(kernel.namespace, requests).map(({ header, packet }) => Buffer.concat([header, packet])),
     );
   }
 

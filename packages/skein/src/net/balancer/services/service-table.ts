@@ -220,8 +220,13 @@ export class ServiceTable {
   deleteEnded(ended: ReadonlySet<string>, now: number): Map<string, string[]> {
     const deleted = new Map<string, string[]>();
     for (const [networkId, network] of this.#networks) {
-      const lost = new Set(lostRows(network).map(([, { record }]) => record.address));
-      const addresses = [...lost].filter((address) => ended.has(`${networkId} ${address}`));
+      const lost = lostRows(network).map(([, { record }]) => record);
+      const isListed = ({ address }: BackendRecord): boolean => ended.has(`${networkId} ${address}`);
+      // Nodes derive the IPv6 addresses of the ingress network, so the manager cannot list them.
+      const names = new Set(lost.filter(isListed).flatMap(({ name }) => name ?? []));
+      const addresses = lost
+        .filter((each) => isListed(each) || names.has(each.name ?? ''))
+        .map(({ address }) => address);
       for (const address of addresses) this.delete(networkId, '', address, now);
       if (addresses.length > 0) deleted.set(networkId, addresses);
     }

@@ -109,6 +109,16 @@ export function translatedTo(namespace: NetworkNamespace, targets: ReadonlySet<s
     }));
 }
 
+/**
+ * @returns the waiting connections whose own SYN has not passed meanwhile. A busy server may answer a late copy with another
+ * sequence number, and then reset the connection.
+ */
+export function stillWaiting<Ends extends TcpEnds>(namespace: NetworkNamespace, connections: readonly Ends[]): Ends[] {
+  if (connections.length === 0) return [];
+  using conntrack = Conntrack.open(namespace);
+  return connections.filter((ends) => conntrack.find(IPPROTO_TCP, ends) === undefined);
+}
+
 function forget(namespace: NetworkNamespace, logger: Logger, action: (conntrack: Conntrack) => number): number {
   try {
     if (readSysctl(namespace, flowCount) === '0') return 0;

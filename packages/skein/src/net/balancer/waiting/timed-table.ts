@@ -4,7 +4,7 @@
  */
 import { type NetworkNamespace, Nftables, type NftExpression, type NftObject, type NftStatement } from '@skein/netlink';
 import { Ruleset } from '../../nftables/index.ts';
-import { drop, equals, payload } from '../../nftables/statements.ts';
+import { drop, equals, match, payload } from '../../nftables/statements.ts';
 import { notToLoopback, priority } from '../tables/rules.ts';
 
 const table = { family: 'inet', name: 'skein-wait' } as const;
@@ -32,9 +32,13 @@ export function dropRequests(namespace: NetworkNamespace, entries: readonly Time
   write(namespace, 'prerouting', [flags(SYN)], entries);
 }
 
-/** Drops the kernel's refusals for closed TCP ports, which have the sequence number 0 (RFC 9293 section 3.10.7.1). */
-export function dropRefusals(namespace: NetworkNamespace, leftMs: number): void {
-  const isRefusal = [flags(RST | ACK), equals(payload('tcp', 'sequence'), 0), notToLoopback];
+/**
+ * Drops the kernel's refusals for closed TCP ports, which have the sequence number 0 (RFC 9293 section 3.10.7.1).
+ * @param open ports with a server. If that lacks an address or IPv6, its clients need the refusal to try the next address.
+ */
+export function dropRefusals(namespace: NetworkNamespace, leftMs: number, open: readonly number[] = []): void {
+  const isClosed = open.length > 0 ? [match('!=', payload('tcp', 'sport'), { set: open })] : [];
+  const isRefusal = [flags(RST | ACK), equals(payload('tcp', 'sequence'), 0), notToLoopback, ...isClosed];
   write(namespace, 'output', isRefusal, leftMs > 0 ? [{ set: 'protocols', value: 'tcp', leftMs }] : []);
 }
 

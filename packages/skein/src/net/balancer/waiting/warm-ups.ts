@@ -14,7 +14,7 @@ const lookMs = { warming: 50, listening: 1_000, perTask: 10 } as const;
 export interface WarmUp {
   /** It has to stay open until `forget`. */
   readonly namespace: NetworkNamespace;
-  readonly waitMs: number;
+  readonly waitMs: () => number;
   /** The container may pass connections on, without a socket of its own. */
   readonly isRouter: boolean;
   /** @returns the open ports of each other task that serves, if its node tells them. */
@@ -23,7 +23,9 @@ export interface WarmUp {
 }
 
 interface Watched extends WarmUp {
-  readonly until: number;
+  readonly since: number;
+  /** What the task's table was written for. */
+  written: string;
   listening: Listening;
   lookedAt: number;
 }
@@ -42,9 +44,8 @@ export class WarmUps implements Disposable {
   begin(containerId: string, task: WarmUp): void {
     const now = performance.now();
     const listening = { warmsUp: !task.isRouter, openPorts: [] };
-    const watched = { ...task, until: now + task.waitMs, listening, lookedAt: now };
+    const watched = { ...task, since: now, written: '', listening, lookedAt: now };
     this.#watched.set(containerId, watched);
-    this.#try(containerId, () => dropRefusals(task.namespace, task.waitMs));
     this.#look(containerId, watched);
     this.#schedule();
   }
@@ -56,9 +57,7 @@ export class WarmUps implements Disposable {
 
   /** @returns milliseconds by container ID. */
   timesLeft(): Map<string, number> {
-    return new Map(
-      [...this.#watched].map(([id, { until }]) => [id, Math.max(1, Math.ceil(until - performance.now()))]),
-    );
+    return new Map([...this.#watched].map(([id, task]) => [id, Math.max(1, Math.ceil(leftMs(task)))]));
   }
 
   forget(containerId: string): void {
@@ -82,7 +81,7 @@ export class WarmUps implements Disposable {
     const dueSince = performance.now() - lookMs.listening - this.#watched.size * lookMs.perTask;
     for (const [containerId, task] of [...this.#watched]) {
       const before = JSON.stringify(task.listening);
-      if (performance.now() >= task.until) {
+      if (leftMs(task) <= 0) {
         this.#watched.delete(containerId);
         this.#try(containerId, () => dropRefusals(task.namespace, 0));
         task.listening = { ...task.listening, warmsUp: false };
@@ -99,7 +98,10 @@ export class WarmUps implements Disposable {
     task.listening = { ...task.listening, warmsUp: false };
     this.#try(containerId, () => {
       const open = openPorts(task.namespace);
-      task.listening = { warmsUp: warmsUp && !listens(open, task), openPorts: open.tcp };
+      const wanted = `${task.waitMs()} ${open.tcp}`;
+      if (task.written !== wanted) dropRefusals(task.namespace, leftMs(task), open.tcp);
+      task.written = wanted;
+      task.listening = { warmsUp: warmsUp && !listens(open, task), openPorts: open.fixed };
     });
   }
 
@@ -111,6 +113,8 @@ export class WarmUps implements Disposable {
     }
   }
 }
+
+const leftMs = ({ since, waitMs }: Watched): number => since + waitMs() - performance.now();
 
 /** A task listens when it has any port, and all those that every other task of its service has. */
 function listens({ tcp, hasAny }: OpenPorts, { othersPorts }: WarmUp): boolean {
