@@ -90,6 +90,26 @@ export const storiesOfRestarts: Record<string, Plan> = {
     },
   },
 
+  // The manager has nobody to join, and the worker takes its former name for alive until a probe fails.
+  'short-restarts-of-the-only-manager': {
+    hosts: 2,
+    managers: 1,
+    async story(world) {
+      const [manager, worker] = world.hosts as [Host, Host];
+      const hasSession = (): boolean => worker.node?.status().error === '';
+      const hasPeer = (): boolean => Boolean(manager.daemon?.view()?.report()?.peers.length);
+      for (let left = 8; left > 0; left--) {
+        await sleep(10_000 + world.dice.between(0, 500));
+        manager.kill(20);
+        await sleep(20);
+        for (const end = world.now + 30_000; !(hasSession() && isInGossip(manager)) && world.now < end; )
+          await sleep(1);
+        await sleep(100);
+        world.check("a node with a session is in its manager's gossip", !hasPeer() && 'node1 does not know node2');
+      }
+    },
+  },
+
   'restart-with-outdated-keys': {
     hosts: 3,
     managers: 1,

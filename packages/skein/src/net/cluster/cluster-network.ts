@@ -136,12 +136,15 @@ export class ClusterNetwork implements AsyncDisposable {
     const before = this.#managerHosts();
     this.#managers = managers;
     const hosts = this.#managerHosts();
-    const isConnected = this.#gossips.current
+    const living = this.#gossips.current
       ?.peers()
-      .some(({ address, state }) => state === 'alive' && hosts.includes(parseAddress(address, gossipPort).host));
+      .flatMap(({ address, state }) => (state === 'alive' ? parseAddress(address, gossipPort).host : []))
+      .find((host) => hosts.includes(host));
     const hasChanged = hosts.join() !== before.join();
     if (hasChanged) this.#tellPlace();
-    if (!isConnected || hasChanged) void this.#bootstrap();
+    if (living === undefined || hasChanged) void this.#bootstrap();
+    // That peer may be the manager's former daemon. A ping for its name makes the new one join this node.
+    else void this.#gossips.current?.answersPing(living);
   }
 
   /**
