@@ -101,6 +101,11 @@ export class Host {
     return this.troubledMs(withinMs, ...faultKinds) > 0;
   }
 
+  knowsFormerAddressOf({ nodeId, machine }: Host): boolean {
+    const known = this.node?.status().remoteManagers.find((each) => each.nodeId === nodeId);
+    return known !== undefined && !known.address.startsWith(`${machine.address}:`);
+  }
+
   get hasManagerFiles(): boolean {
     return ['manager', 'keys.json'].some((name) => existsSync(join(this.disk.directory, 'swarm', name)));
   }

@@ -6,6 +6,7 @@ import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
 import type { Plan } from './scenario.ts';
+import { storiesOfAddresses } from './stories-of-addresses.ts';
 import { storiesOfRestarts } from './stories-of-restarts.ts';
 import { storiesOfRestores } from './stories-of-restores.ts';
 import type { World } from './world.ts';
@@ -41,6 +42,7 @@ const fullDiskWhileSendingTo = (port: number): Plan => ({
 });
 
 export const stories: Record<string, Plan> = {
+  ...storiesOfAddresses,
   ...storiesOfRestarts,
   ...storiesOfRestores,
 

@@ -114,6 +114,9 @@ function* staleRows({ hosts }: World): Generator<string> {
 function* differences(world: World, tx: ReadTransaction): Generator<string> {
   for (const host of world.hosts)
     for (const text of ofNode(host, tx.get('node', host.nodeId))) yield `${host.name} ${text}`;
+  for (const host of world.hosts)
+    for (const manager of world.managers())
+      if (host.knowsFormerAddressOf(manager)) yield `${host.name} knows a former address of ${manager.name}`;
   const [cluster] = tx.list('cluster');
   if (cluster?.rootCa?.rootRotation) yield 'the root is still being rotated';
   if (cluster && runningChange(cluster)) yield 'the data path is still changing';

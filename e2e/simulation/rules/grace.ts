@@ -33,6 +33,15 @@ function whyUnreachable({ committer: leader }: World, host: Host): Finding {
   return leader && leader.troubledMs(windowMs, 'network', 'host') > 1_500 && 'the leader is cut off';
 }
 
+/** docs/operations/managers.md: a node finds a manager with a new address only through those that stayed. */
+function whyAstray(world: World, host: Host): Finding {
+  const { committer: leader } = world;
+  if (leader === undefined || leader === host || !host.knowsFormerAddressOf(leader)) return false;
+  const stayed = world.managers().filter((each) => each !== host && !host.knowsFormerAddressOf(each));
+  const isAstray = stayed.every((each) => each.hasFault(windowMs));
+  return isAstray && "it has missed the leader's new address, and each manager that stayed has a fault";
+}
+
 /** @returns why the leader may miss a node's heartbeats. */
 function whySilent(world: World, host: Host, node: Node | undefined): Finding {
   const restartMs = host.troubledMs(windowMs, 'restart');
@@ -46,7 +55,11 @@ function whySilent(world: World, host: Host, node: Node | undefined): Finding {
   const awayMs = host.troubledMs(windowMs, 'away') + restartMs;
   if (awayMs > (isAnnounced && restartMs > 0 ? 110_000 : 8_000)) return 'its daemon is away beyond its grace';
   const isSlow = [host, world.committer].some((each) => each && each.troubledMs(windowMs, 'slow', 'disk') > 0);
-  return whyUnreachable(world, host) || (isSlow && 'it or the leader is overloaded, or has a full disk');
+  return (
+    whyUnreachable(world, host) ||
+    (isSlow && 'it or the leader is overloaded, or has a full disk') ||
+    whyAstray(world, host)
+  );
 }
 
 /** @returns whether a node's state lets the leader give up its tasks of a service. */

@@ -5,7 +5,7 @@ import type { Rule, World } from '../world.ts';
 const limitMs = 5_000;
 
 const reportOf = ({ daemon }: Host) => daemon?.view()?.report();
-const livingPeers = (host: Host) => reportOf(host)?.peers.filter(({ state }) => state === 'alive') ?? [];
+export const livingPeers = (host: Host) => reportOf(host)?.peers.filter(({ state }) => state === 'alive') ?? [];
 
 export function wrongPeers({ hosts }: World, host: Host): string | undefined {
   const known = livingPeers(host).map(({ name }) => name);

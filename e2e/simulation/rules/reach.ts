@@ -3,6 +3,7 @@ import type { Host } from '../host.ts';
 import { type Container, deliver, type Kernel } from '../kernel/kernel.ts';
 import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
+import { NewAddresses } from './new-addresses.ts';
 
 /** The gossip finds a lost host within the first time. A suspicion that nobody confirms ends within the second. */
 const [detectionMs, suspicionMs] = [15_000, 30_000];
@@ -37,6 +38,7 @@ export function reach(world: World): Rule {
   const containers = new Map<string, Container>();
   const serves = ({ state, taskId }: Container): boolean => state === 'running' && !world.unwanted.has(taskId);
 
+  const newAddresses = new NewAddresses(world);
   const lastOutOfGossip = new Map<Kernel, number>();
   const wasOut = ({ kernel }: Container): boolean =>
     world.hostOf(kernel).troubledMs(detectionMs, 'away', 'restart') > 0 ||
@@ -65,7 +67,8 @@ export function reach(world: World): Rule {
       const isLed = reached(client, server.service, virtualIp).length > 0;
       const isNamed = kernel !== undefined || (client.namespace?.resolve?.(server.service).includes(virtualIp) ?? true);
       if (isLed && isNamed && !isCase) continue;
-      const excuse = whyUnwell(world.hostOf(client.kernel)) || whyUnwell(world.hostOf(server.kernel));
+      const [near, far] = [world.hostOf(client.kernel), world.hostOf(server.kernel)];
+      const excuse = whyUnwell(near) || whyUnwell(far) || newAddresses.whyApart(near, far);
       const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${addresses.join() || 'no task'}`;
       const text = `${client.kernel.machine.name} has lost ${server.name} on ${server.kernel.machine.name}: ${how}`;
       world.judge('reach', !(isLed && isNamed) && text, excuse || (!isLed && awaitsDetection(pair, addresses)));
@@ -78,6 +81,7 @@ export function reach(world: World): Rule {
     everySecond() {
       for (const { daemon, kernel } of world.hosts)
         if (!daemon?.view()?.report()) lastOutOfGossip.set(kernel, world.now);
+      newAddresses.everySecond();
       judge();
       if (world.now % 5_000 >= 1_000) return;
       for (const client of world.running('client').filter(serves))
