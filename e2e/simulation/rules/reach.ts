@@ -40,11 +40,12 @@ export function reach(world: World): Rule {
 
   const newAddresses = new NewAddresses(world);
   const lastOutOfGossip = new Map<Kernel, number>();
-  const wasOut = ({ kernel }: Container): boolean =>
-    world.hostOf(kernel).troubledMs(detectionMs, 'away', 'restart') > 0 ||
-    (lastOutOfGossip.get(kernel) ?? -Infinity) >= world.now - detectionMs;
+  const gossipNames = new Map<Kernel, string | undefined>();
+  const wasOut = ({ kernel }: Container, withinMs: number): boolean =>
+    world.hostOf(kernel).troubledMs(withinMs, 'away', 'restart') > 0 ||
+    (lastOutOfGossip.get(kernel) ?? -Infinity) >= world.now - withinMs;
 
-  /** A task without a daemon is only the last resort. So the virtual IP may lead to an ended task until the client's daemon notices. */
+  /** A task is a last resort until it is published again. So the virtual IP may lead to an ended task until the client's daemon notices. */
   function awaitsDetection({ client, server }: Pair, addresses: readonly string[]): Finding {
     const awayMs = world.hostOf(client.kernel).troubledMs(detectionMs, 'away', 'restart');
     const isUnnoticed = (address: string): boolean => {
@@ -52,8 +53,8 @@ export function reach(world: World): Rule {
       const lostMs = other ? world.hostOf(other.kernel).troubledMs(detectionMs + awayMs, 'host') : 0;
       return lostMs > 0 ? lostMs <= detectionMs + awayMs : other?.state === 'exited' && awayMs > 0;
     };
-    const awaits = addresses.length > 0 && wasOut(server) && addresses.every(isUnnoticed);
-    return awaits && "its daemon is away, and the client's cannot know yet that the other tasks have ended";
+    const awaits = addresses.length > 0 && wasOut(server, detectionMs + awayMs) && addresses.every(isUnnoticed);
+    return awaits && "it is a last resort, and the client's daemon cannot know yet that the other tasks have ended";
   }
 
   /** @param kernel the host whose virtual IPs have changed. Without it, a second has passed. */
@@ -79,8 +80,12 @@ export function reach(world: World): Rule {
     started: (container) => void containers.set(container.namespace?.links[0]?.address ?? '', container),
     virtualIpsChanged: judge,
     everySecond() {
-      for (const { daemon, kernel } of world.hosts)
-        if (!daemon?.view()?.report()) lastOutOfGossip.set(kernel, world.now);
+      for (const { daemon, kernel } of world.hosts) {
+        // A change of the data path moves a daemon to another gossip, where it has a new name.
+        const name = daemon?.view()?.report()?.nodeName;
+        if (name === undefined || name !== gossipNames.get(kernel)) lastOutOfGossip.set(kernel, world.now);
+        gossipNames.set(kernel, name);
+      }
       newAddresses.everySecond();
       judge();
       if (world.now % 5_000 >= 1_000) return;
