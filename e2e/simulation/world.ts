@@ -7,6 +7,7 @@ import type { Manager } from '../../packages/skein/src/swarm/manager/index.ts';
 import { type FakeNode, FakeNodes } from '../../packages/skein/src/swarm/manager/testing/volume-nodes.ts';
 import type { NodeVolumes } from '../../packages/skein/src/swarm/rpc/index.ts';
 import type { ReadTransaction, StoreEvent } from '../../packages/skein/src/swarm/store/index.ts';
+import { etcdOf } from './etcd/program.ts';
 import { History } from './history.ts';
 import { Host } from './host.ts';
 import { type Container, type Kernel, type Observer, ownKernel } from './kernel/kernel.ts';
@@ -139,10 +140,14 @@ export class World {
     return this.hosts.filter((host) => host.manager || host.hasManagerFiles);
   }
 
-  /** @returns whether half of the managers have had a fault within that time. */
+  /** @returns whether half of the managers, or of those with a vote, have had a fault within that time. */
   lacksQuorum(withinMs: number): boolean {
-    const managers = this.managers();
-    return managers.filter((host) => host.hasFault(withinMs)).length * 2 >= managers.length;
+    const isHalfFaulty = (hosts: Host[]): boolean =>
+      hosts.filter((host) => host.hasFault(withinMs)).length * 2 >= hosts.length;
+    // A manager that joins has no vote yet, and a removed one keeps its files until it hears of that.
+    const members = (this.committer && etcdOf.get(this.committer.machine)?.members) ?? [];
+    const voters = this.hosts.filter(({ nodeId }) => members.some((each) => each.name === nodeId && !each.isLearner));
+    return isHalfFaulty(this.managers()) || (voters.length > 0 && isHalfFaulty(voters));
   }
 
   /** @returns whether no host has had any trouble for so long. */
