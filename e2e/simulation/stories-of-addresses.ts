@@ -1,5 +1,6 @@
-/** Hosts get new addresses while others cannot hear of them. Each story needs an excuse, and the swarm has to recover after it. */
+/** Hosts get new addresses at bad moments. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import type { Plan } from './scenario.ts';
@@ -10,7 +11,29 @@ async function move(host: Host): Promise<void> {
   await sleep(10_000);
 }
 
+/** The leader's answer goes to the node's former address, so the attempt to join would last until its timeout. */
+const newAddressWhileJoining = (isTold: boolean): Plan => ({
+  hosts: 3,
+  managers: 1,
+  async story(world, user) {
+    const [leader, , host] = world.hosts as [Host, Host, Host];
+    await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
+    // The leader starts its etcd before it answers.
+    for (const end = world.now + 60_000; leader.machine.processes.size < 2 && world.now < end; ) await sleep(1);
+    const change = { advertiseAddress: 'eth0', dataPathAddress: '', managerAddress: '' };
+    const moving = move(host);
+    if (isTold) void user.attempt('node3 is told its address', () => host.call((node) => node.changeAddress(change)));
+    const isBehind = () => host.node?.status().nodeAddress !== host.machine.address && 'node3 has its former address';
+    world.check('a node follows its new address in time', await world.until(isBehind, isTold ? 2_000 : 12_000));
+    await moving;
+  },
+});
+
 export const storiesOfAddresses: Record<string, Plan> = {
+  'new-address-while-a-manager-joins': newAddressWhileJoining(false),
+  'readdress-while-a-manager-joins': newAddressWhileJoining(true),
+
+  // Each of the next three needs an excuse, and the swarm has to recover after it.
   'new-address-while-another-daemon-is-away': {
     hosts: 3,
     managers: 3,

@@ -65,6 +65,8 @@ export class Membership implements AsyncDisposable {
   #agent: Agent | undefined;
   /** Whether the other managers removed this one. */
   #isExpelled = false;
+  /** Of the last attempt to start the manager. */
+  #attempt: AbortController | undefined;
   #roleChanged = (): void => {};
   #engineConnected: (connection: Duplex) => void = (connection) => connection.destroy();
 
@@ -164,7 +166,12 @@ export class Membership implements AsyncDisposable {
     return this.#state;
   }
 
-  /** Ends an attempt to become a manager. */
+  /** Ends an attempt to join the managers, which would wait for calls to the former address. A later attempt may follow. */
+  interruptJoin(): void {
+    this.#attempt?.abort(new SkeinError('Canceled', 'this node changes its address, and then joins the managers'));
+  }
+
+  /** Ends this and all later attempts to become a manager. */
   cancel(): void {
     this.#closing.abort(new SkeinError('Canceled', 'this node leaves the swarm or stops'));
   }
@@ -200,6 +207,8 @@ export class Membership implements AsyncDisposable {
     const { keys, logger, localRoutes, stateDirectory, closing } = this.#context;
     const { addresses, managers } = this.#state;
     const known = this.#agent?.status().managers.map(({ address }) => address) ?? managers;
+    const attempt = new AbortController();
+    this.#attempt = attempt;
     // With a worker's certificate, it can no longer ask the others whether they have removed it.
     const demoted = new AbortController();
     using watching = new DisposableStack();
@@ -236,7 +245,7 @@ export class Membership implements AsyncDisposable {
         join: {
           addresses: known,
           isNewNode: this.#agent === undefined,
-          signal: AbortSignal.any([closing, this.#closing.signal, demoted.signal]),
+          signal: AbortSignal.any([closing, this.#closing.signal, attempt.signal, demoted.signal]),
           remember: () => writeMembership(stateDirectory, { ...this.#state, role: 'manager' }),
         },
       }),

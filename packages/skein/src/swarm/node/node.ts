@@ -174,6 +174,7 @@ class Node implements SwarmNode {
   }
 
   async changeAddress(change: AddressChange): Promise<void> {
+    this.#phase.membership?.interruptJoin();
     const membership = await this.#changes.run(() => {
       if (!this.#phase.state) throw notInSwarm();
       if (this.#phase.kind === 'locked') throw swarmLocked();
@@ -184,6 +185,7 @@ class Node implements SwarmNode {
   }
 
   #move(from: MembershipState, to: MembershipState): Promise<void> {
+    this.#phase.membership?.interruptJoin();
     return this.#changes.run(async () => {
       if (this.#phase.state !== from || this.#phase.kind !== 'running' || this.#closing.signal.aborted) return;
       this.#context.logger.warn({ address: to.addresses.advertise.host }, 'this host has a new address');
