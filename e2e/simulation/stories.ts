@@ -210,6 +210,23 @@ export const stories: Record<string, Plan> = {
     },
   },
 
+  // The stored task is ready, and its container runs.
+  'restart-on-a-full-disk-after-a-start': {
+    hosts: 3,
+    managers: 1,
+    async story(world) {
+      const host = lastHost(world);
+      const clients = () => host.kernel.running().filter(({ service }) => service === 'client');
+      for (const client of clients()) host.kernel.exit(client, 1);
+      // Its successor waits for the restart delay.
+      await sleep(4_000);
+      const full = hit(world, 'full disk', host, 20_000);
+      world.check('the story goes as planned', await world.until(() => !clients().length && 'no task starts', 10_000));
+      host.kill(1_000);
+      await full;
+    },
+  },
+
   'full-disk-before-a-new-data-path-sends': fullDiskWhileSendingTo(4789),
   'full-disk-before-an-old-data-path-closes': fullDiskWhileSendingTo(4790),
 };

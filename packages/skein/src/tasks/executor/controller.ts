@@ -166,7 +166,7 @@ export class ContainerController implements TaskController {
         // The container of an earlier daemon keeps running even if no manager answers, so there is no timeout.
         if (!usesHostNetwork(this.#task)) await this.#context.joined(signal);
         await this.#networkUp(signal);
-        await this.#context.network.openPorts(this.containerId);
+        await this.#context.network.openPorts(this.containerId).catch(throwReconnectFailure);
       } else {
         await checkVolumes(this.#task, this.#context.runtime, 'prepare');
         await this.#reachMounts();
@@ -335,9 +335,10 @@ export class ContainerController implements TaskController {
     const { network, joined } = this.#context;
     if (usesHostNetwork(this.#task)) return network.hostNetwork(hostConfig(this.#spec(), this.#template()));
     // A stored task that has not started yet may have been replaced while the daemon was away.
-    const needsLeader = !(this.#exists() && this.#context.runtime.state(this.containerId).Running);
-    await joined(AbortSignal.any([signal, AbortSignal.timeout(joinTimeoutMs)]), { needsLeader });
+    const isRunning = this.#exists() && this.#context.runtime.state(this.containerId).Running;
+    await joined(AbortSignal.any([signal, AbortSignal.timeout(joinTimeoutMs)]), { needsLeader: !isRunning });
     const start = await network.up(this.#networkSpec()).catch((error: unknown) => {
+      if (isRunning) throwReconnectFailure(error);
       // A range may have a single address, which the old task frees when it has stopped.
       const isFull = error instanceof SkeinError && error.code === 'ResourceExhausted';
       if (!isFull || !this.#context.slots.leaving(this.#task).some((id) => network.isUp(id))) throw error;
@@ -467,6 +468,11 @@ export class ContainerController implements TaskController {
       this.#context.network.setFailing(this.containerId, (health?.FailingStreak ?? 0) > 0);
     }
   }
+}
+
+/** The container of an earlier daemon keeps running. On a full disk, that daemon may not have stored that it runs. */
+function throwReconnectFailure(cause: unknown): never {
+  throw new TemporaryError(`cannot connect the running container to its networks: ${errorText(cause)}`, { cause });
 }
 
 /** Uses dockerd's wording (moby executor/container/controller.go). */
