@@ -161,6 +161,9 @@ export class World {
 
   managerStarted(host: Host, manager: Manager): void {
     const { process } = host;
+    // The only manager already commits while its daemon starts.
+    for (const { id, desiredState } of manager.control.store.view((tx) => tx.list('task')))
+      if (desiredState > TaskState.RUNNING) this.unwanted.add(id);
     let [second, commits] = [0, 0];
     manager.control.store.watch((events) => {
       const now = Math.floor(this.now / 1_000);
