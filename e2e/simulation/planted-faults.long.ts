@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
+import { createInterface } from 'node:readline';
 import { describe, test } from 'node:test';
 import { faultsOfRules } from './planted-faults.ts';
 import { type RuleName, rules } from './verdicts.ts';
@@ -10,21 +10,36 @@ import { type RuleName, rules } from './verdicts.ts';
 /** That many runs take about five minutes. A limit in minutes would depend on the machine's speed. */
 const runs = 32;
 
-async function simulate(...words: string[]): Promise<string> {
-  const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), ...words];
+async function* simulate(...words: string[]): AsyncGenerator<string> {
+  const command = ['--conditions=source', join(import.meta.dirname, 'main.ts'), '--keep-going', ...words];
   using child = spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'inherit'] });
-  return await text(child.stdout);
+  yield* createInterface(child.stdout);
+}
+
+/** A planted fault may break other rules first. @returns the lines about broken rules, up to the first about its own. */
+async function search(name: RuleName): Promise<string[]> {
+  const lines: string[] = [];
+  for await (const line of simulate(
+    '--plant',
+    name,
+    ...Array.from({ length: runs }, (_, run) => `--seed=${run + 1}`),
+  )) {
+    if (/^seed \d+ breaks/.test(line)) lines.push(line);
+    if (line.includes(`breaks the rule "${rules[name]}"`)) return lines;
+  }
+  assert.fail(['its rule has not broken', ...lines].join('\n'));
 }
 
 describe(`within ${runs} runs, the search finds a fault that breaks the rule`, { concurrency: 2 }, () => {
   for (const name of Object.keys(faultsOfRules) as RuleName[])
     test(rules[name], async (t) => {
-      const printed = await simulate('--plant', name, ...Array.from({ length: runs }, (_, run) => `--seed=${run + 1}`));
-      const [line = 'no rule has broken', seed = '', rule] =
-        /^seed (\d+) breaks the rule "(.*?)": .*/m.exec(printed) ?? [];
-      t.diagnostic(line);
-      assert.equal(rule, rules[name], line);
-      // Otherwise it is a fault of the product.
-      assert.match(await simulate('--seed', seed), /keeps all rules/);
+      for (const line of await search(name)) {
+        t.diagnostic(line);
+        const [, seed = ''] = line.split(' ');
+        // Otherwise it is a fault of the product.
+        let verdict = '';
+        for await (const printed of simulate('--seed', seed)) verdict = printed;
+        assert.match(verdict, /keeps all rules/);
+      }
     });
 });
