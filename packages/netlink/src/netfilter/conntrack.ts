@@ -30,10 +30,13 @@ const rawTuple: Codec<Uint8Array> = { ...bytes, nested: true };
 const protocolAttributes = attributes({ tcp: [1, nested(attributes({ original: [4, bytes], reply: [5, bytes] }))] });
 /** struct nf_ct_tcp_flags, flags and mask: IP_CT_TCP_FLAG_BE_LIBERAL */
 const liberal = Uint8Array.of(8, 8);
+/** enum ip_conntrack_status */
+const IPS_SEEN_REPLY = 2;
 /** CTA_* */
 const entryAttributes = attributes({
   original: [1, rawTuple],
   reply: [2, rawTuple],
+  status: [3, be32],
   protocol: [4, nested(protocolAttributes)],
   helper: [5, rawTuple],
   timeout: [7, be32],
@@ -61,6 +64,8 @@ export interface ConntrackEntry {
   readonly timeout: number;
   /** Present if a helper such as that for FTP reads the packets. */
   readonly hasHelper?: true;
+  /** Present once a packet has come back. */
+  readonly isAnswered?: true;
   /** Identifies the entry for `delete`. */
   readonly key: { readonly original: Uint8Array; readonly id: number | undefined };
 }
@@ -140,7 +145,14 @@ export class Conntrack implements Disposable {
 export function decodeConntrack(payload: Uint8Array): ConntrackEntry | undefined {
   const { family } = nfgenmsg.decode(payload);
   if (typeof familyName(family) !== 'string') return undefined;
-  const { original, reply, timeout = 0, id, helper } = entryAttributes.decode(payload.subarray(nfgenmsg.size));
+  const {
+    original,
+    reply,
+    timeout = 0,
+    status = 0,
+    id,
+    helper,
+  } = entryAttributes.decode(payload.subarray(nfgenmsg.size));
   if (original === undefined || reply === undefined) return undefined;
   const [first, answer] = [decodeTuple(original), decodeTuple(reply)];
   return {
@@ -149,6 +161,7 @@ export function decodeConntrack(payload: Uint8Array): ConntrackEntry | undefined
     reply: answer.flow,
     timeout,
     ...(helper !== undefined && { hasHelper: true }),
+    ...((status & IPS_SEEN_REPLY) !== 0 && { isAnswered: true }),
     key: { original, id },
   };
 }

@@ -1,7 +1,7 @@
 /** A container of this host: the rules that balance its connections, and its part in the routing mesh. */
 
 import { isIPv6 } from 'node:net';
-import { NftablesError, Prefix, type Segment, sendSegments } from '@skein/netlink';
+import { NftablesError, Prefix, sendSegments } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
 import type { TableWatch } from '../../nftables/index.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
@@ -16,6 +16,7 @@ import { forgetDatagrams, forgetWaiting, stillWaiting, translatedTo } from '../t
 import { type AddressFamily, roundRobinOffset } from '../tables/rules.ts';
 import { clientTable, ingressTable, ipv6ClientTable } from '../tables/tables.ts';
 import type { BalancedClient, HostScopes, IngressTarget } from '../types.ts';
+import type { Send } from '../waiting/waiting-room.ts';
 import { connectionsTo, endConnections, endsKey, plain, sparePorts } from './connections.ts';
 import { ipv6Listeners, udpPortsAt } from './listeners.ts';
 import { ReturnPath, routeBySource } from './return-path.ts';
@@ -152,7 +153,7 @@ export class Client implements Disposable {
    * Prepares the connections that have waited at these virtual IPs. No program has chosen a task for them, so they need a table.
    * @returns a function that repeats the SYNs of these connections, and ignores others.
    */
-  resume(virtualIps: Pick<ReadonlySet<string>, 'has'>): (requests: readonly Segment[]) => void {
+  resume(virtualIps: Pick<ReadonlySet<string>, 'has'>): Send {
     const { namespace } = this.kernel;
     const { services, logger } = this.#context;
     if (this.#hasTables) forgetWaiting(namespace, virtualIps, logger);
@@ -164,9 +165,11 @@ export class Client implements Disposable {
       this.#translatesServices = true;
       this.program();
     }
-    return (requests) => {
+    return (requests, wasSent) => {
       const ownRequests = requests.filter((request) => keys.has(endsKey(request)));
-      sendSegments(namespace, stillWaiting(namespace, ownRequests));
+      const waiting = stillWaiting(namespace, ownRequests, wasSent);
+      sendSegments(namespace, waiting);
+      return waiting;
     };
   }
 

@@ -190,9 +190,10 @@ export class Clients implements Disposable {
         spec.networks.some(({ id }) => id === networkId),
       );
       const sends = members.map((client) => ({ client, send: client.resume(room.held) }));
-      return (requests) => {
-        for (const { client, send } of sends) if (this.#clients.get(client.spec.containerId) === client) send(requests);
-      };
+      return (...round) =>
+        sends.flatMap(({ client, send }) =>
+          this.#clients.get(client.spec.containerId) === client ? send(...round) : [],
+        );
     });
   }
 

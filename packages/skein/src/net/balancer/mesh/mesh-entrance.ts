@@ -119,16 +119,15 @@ export class MeshEntrance implements Disposable {
   }
 
   /** The host's firewall has already passed and translated these packets. So they start at its end of the entrance's link. */
-  #repeat({ spec, kernel }: Open, requests: readonly Request[]): void {
+  #repeat({ spec, kernel }: Open, requests: readonly Request[]): readonly Request[] {
+    if (requests.length === 0) return requests;
     using route = RouteSocket.open(kernel.namespace);
     const outside = route.addresses.list({ family: 'ipv4' }).find(({ address }) => address === spec.gatewayAddress);
     const port = outside && route.links.get(outside.index)?.parentIndex;
     if (port === undefined) throw new Error(`the entrance has no link with ${spec.gatewayAddress}`);
-    sendFrames(
-      this.#options.host,
-      port,
-      stillWaiting(kernel.namespace, requests).map(({ header, packet }) => Buffer.concat([header, packet])),
-    );
+    const frames = requests.map(({ header, packet }) => Buffer.concat([header, packet]));
+    sendFrames(this.#options.host, port, frames);
+    return requests;
   }
 
   #replace(spec: IngressEntrance | undefined): void {
@@ -165,7 +164,10 @@ export class MeshEntrance implements Disposable {
     } catch (error) {
       report('cannot program the entrance of the routing mesh', error);
     }
-    open?.room.release(waiting, () => (requests) => this.#repeat(open, requests));
+    open?.room.release(
+      waiting,
+      () => (requests, wasSent) => this.#repeat(open, stillWaiting(open.kernel.namespace, requests, wasSent)),
+    );
     this.#cacheFlows(ports);
     // The next task probably listens as the last one did. A relay would hide the addresses of the clients that wait for it.
     this.#ipv6Ports = portsWithIpv6(ports).union(this.#ipv6Ports.intersection(waiting));

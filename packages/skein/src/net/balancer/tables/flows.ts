@@ -110,13 +110,22 @@ export function translatedTo(namespace: NetworkNamespace, targets: ReadonlySet<s
 }
 
 /**
- * @returns the waiting connections whose own SYN has not passed meanwhile. A busy server may answer a late copy with another
+ * @returns the waiting connections that no task has answered. A busy server may answer a late copy of a SYN with another
  * sequence number, and then reset the connection.
+ * @param wasSent a copy has gone out, so a connection without a translated flow is refused or still held.
  */
-export function stillWaiting<Ends extends TcpEnds>(namespace: NetworkNamespace, connections: readonly Ends[]): Ends[] {
+export function stillWaiting<Ends extends TcpEnds>(
+  namespace: NetworkNamespace,
+  connections: readonly Ends[],
+  wasSent: boolean,
+): Ends[] {
   if (connections.length === 0) return [];
   using conntrack = Conntrack.open(namespace);
-  return connections.filter((ends) => conntrack.find(IPPROTO_TCP, ends) === undefined);
+  return connections.filter((ends) => {
+    const flow = conntrack.find(IPPROTO_TCP, ends);
+    if (flow === undefined) return !wasSent;
+    return !flow.isAnswered && flow.reply.source !== ends.destination;
+  });
 }
 
 function forget(namespace: NetworkNamespace, logger: Logger, action: (conntrack: Conntrack) => number): number {

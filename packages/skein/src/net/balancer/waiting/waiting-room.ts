@@ -3,6 +3,7 @@
  * The kernel drops their SYNs, and clients repeat them after ever longer pauses. So the kernel also keeps copies in a socket's
  * buffer, which are sent again when the wait ends.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkNamespace, PacketSocket, parseAddress, type Segment, segmentOf } from '@skein/netlink';
 import { endsKey } from '../clients/connections.ts';
 import type { Report } from '../problems.ts';
@@ -29,8 +30,11 @@ const checkMs = 250;
 const rememberedMs = 60_000;
 /** The SYNs go out in steps, because a burst would overflow the listen queue of a small server. */
 const pace = { stepMs: 20, mostSteps: 25, fewestInStep: 2 } as const;
+/** A server whose queue is full all the same drops a SYN, which then goes out again. */
+const rounds = { most: 10, pauseMs: 200 } as const;
 
-type Send = (requests: readonly Request[]) => void;
+/** @param wasSent in an earlier round. @returns those that still waited, and have gone out. */
+export type Send = (requests: readonly Request[], wasSent: boolean) => readonly Request[];
 
 export interface WaitingRoomOptions {
   readonly kind: 'addresses' | 'ports';
@@ -48,8 +52,7 @@ export class WaitingRoom implements Disposable {
   #held: Waiting = new Map();
   /** When each key was last held. BOUNDED by the waits within `rememberedMs`. */
   readonly #lastHeld = new Map<ServiceKey, number>();
-  /** The next steps of repetitions. BOUNDED by the waits that end within half a second. */
-  readonly #steps = new Set<NodeJS.Timeout>();
+  readonly #closing = new AbortController();
   #open:
     | { readonly namespace: NetworkNamespace; readonly copies: PacketSocket; readonly parts: Disposable }
     | undefined;
@@ -89,7 +92,7 @@ export class WaitingRoom implements Disposable {
       const requests = this.#requests();
       const send = requests.length > 0 ? prepare() : undefined;
       this.#write(kept);
-      if (send) this.#repeat(requests, Math.max(pace.fewestInStep, Math.ceil(requests.length / pace.mostSteps)), send);
+      if (send) void this.#repeat(requests, send);
     } catch (error) {
       this.#options.report('cannot hurry waiting connections', error);
       this.#write(kept);
@@ -98,22 +101,28 @@ export class WaitingRoom implements Disposable {
 
   /** The table stays until its entries expire. */
   [Symbol.dispose](): void {
-    for (const step of this.#steps) clearTimeout(step);
+    this.#closing.abort();
     this.#close();
   }
 
-  #repeat(requests: readonly Request[], inStep: number, send: Send): void {
+  /** Ends within seconds, and never rejects. */
+  async #repeat(requests: readonly Request[], send: Send): Promise<void> {
+    const { signal } = this.#closing;
     try {
-      send(requests.slice(0, inStep));
+      for (let round = 0, left = requests; round < rounds.most && left.length > 0; round++) {
+        if (round > 0) await sleep(rounds.pauseMs, undefined, { signal, ref: false });
+        const inStep = Math.max(pace.fewestInStep, Math.ceil(left.length / pace.mostSteps));
+        const sent: Request[] = [];
+        for (let first = 0; first < left.length; first += inStep) {
+          const own = send(left.slice(first, first + inStep), round > 0);
+          sent.push(...own);
+          if (own.length > 0) await sleep(pace.stepMs, undefined, { signal, ref: false });
+        }
+        left = sent;
+      }
     } catch (error) {
-      this.#options.report('cannot hurry waiting connections', error);
+      if (!signal.aborted) this.#options.report('cannot hurry waiting connections', error);
     }
-    if (requests.length <= inStep) return;
-    const step = setTimeout(() => {
-      this.#steps.delete(step);
-      this.#repeat(requests.slice(inStep), inStep, send);
-    }, pace.stepMs);
-    this.#steps.add(step.unref());
   }
 
   #close(): void {
