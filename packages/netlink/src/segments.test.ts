@@ -17,6 +17,18 @@ test('a segment keeps its ends, gets its checksum back, and loses the padding of
   }
 });
 
+test('a SYN loses its timestamp, and keeps its other options', () => {
+  const { packet } = challengeOf({ source: '10.0.0.1', sourcePort: 1, destination: '10.0.0.2', destinationPort: 2 });
+  // Linux's order: segment size, SACK, timestamp, nothing, window scale.
+  const syn = Buffer.concat([
+    packet,
+    Buffer.from('020405b4 0402 080a1122334400000000 01 030307'.replaceAll(' ', ''), 'hex'),
+  ]);
+  syn.writeUInt16BE(syn.length, 2);
+  syn[32] = 10 << 4;
+  assert.equal(segmentOf(frameOf(syn))?.packet.subarray(40).toString('hex'), `020405b40402${'01'.repeat(11)}030307`);
+});
+
 test('no frame makes the reader throw', () => {
   const { packet } = challengeOf({ source: 'fd00::1', sourcePort: 1, destination: 'fd00::2', destinationPort: 2 });
   const starts = fc.constantFrom(

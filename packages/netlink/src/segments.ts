@@ -36,7 +36,8 @@ export interface Segment extends TcpEnds {
 }
 
 /**
- * Reads a captured frame, and completes its checksum: a sender on the same machine leaves that to a network card.
+ * Reads a captured frame, to send it again later. It completes the checksum, which a sender on the same machine leaves to a
+ * network card. It removes the timestamp, or the sender would take the delay for its round-trip time, and repeat losses late.
  * @returns undefined unless it is a whole TCP segment after a plain IP header.
  */
 export function segmentOf(frame: Uint8Array): Segment | undefined {
@@ -51,10 +52,21 @@ export function segmentOf(frame: Uint8Array): Segment | undefined {
   const source = formatAddress(bytes.subarray(first, first + size));
   const destination = formatAddress(bytes.subarray(first + size, header));
   const tcp = bytes.subarray(header, length);
+  removeTimestamp(tcp.subarray(TCP, (tcp.readUInt8(12) >> 4) * 4));
   tcp.writeUInt16BE(0, CHECKSUM_OFFSET);
   tcp.writeUInt16BE(tcpChecksum(source, destination, tcp), CHECKSUM_OFFSET);
   const ports = { sourcePort: tcp.readUInt16BE(0), destinationPort: tcp.readUInt16BE(2) };
   return { source, destination, ...ports, packet: bytes.subarray(0, length) };
+}
+
+/** RFC 9293 section 3.2, and RFC 7323 section 3. */
+function removeTimestamp(options: Buffer): void {
+  const [END, NOTHING, TIMESTAMP] = [0, 1, 8];
+  for (let at = 0; at < options.length && options[at] !== END; ) {
+    const length = options[at] === NOTHING ? 1 : Math.max(2, options[at + 1] ?? 0);
+    if (options[at] === TIMESTAMP) options.subarray(at, at + length).fill(NOTHING);
+    at += length;
+  }
 }
 
 /**
