@@ -43,7 +43,7 @@ function openNetworking(parts: AsyncDisposableStack, directory: string, logger: 
   // It ends with the daemon here. `name-server/process.slow.test.ts` tests the real process.
   const nameServer = parts.use(new HostServers({ logger, host: NetworkNamespace.current() }));
   const discovery = parts.use(createDiscovery({ logger, nameServer, namesFile: join(directory, 'names.json') }));
-  const below = { overlay, discovery, balancer: parts.use(createBalancer()), logger };
+  const below = { overlay, discovery, balancer: parts.use(createBalancer(() => overlay.flush())), logger };
   const namespaces = new ContainerNamespaces(namespaceDirectory);
   const network = parts.use(
     new ContainerNetwork({

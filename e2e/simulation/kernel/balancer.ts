@@ -10,7 +10,7 @@ import { recordGraceMs } from '../../../packages/skein/src/net/discovery/records
 import { inert, ownKernel } from './kernel.ts';
 import { NetworkNamespace } from './netlink.ts';
 
-export function createBalancer(): LoadBalancer {
+export function createBalancer(beforePass: () => void): LoadBalancer {
   const clients = new Map<string, BalancedClient>();
   const program = (some: Iterable<BalancedClient>): void => {
     for (const { networkNamespace, networks } of some) {
@@ -21,6 +21,7 @@ export function createBalancer(): LoadBalancer {
     for (const observer of ownKernel().observers) observer.virtualIpsChanged?.(ownKernel());
   };
   const passes = new Passes(async (changed) => {
+    beforePass();
     program(clients.values().filter(({ networks }) => networks.some(({ id }) => changed.has(id))));
     for (const address of [...changed].flatMap((networkId) => [...services.takeDead(networkId)]))
       for (const observer of ownKernel().observers) observer.tookForDead?.(ownKernel(), address);

@@ -49,7 +49,13 @@ export async function openNetworking(daemon: DaemonProcess) {
     }),
   );
   const balancer = parts.use(
-    createLoadBalancer({ logger: log('balancer'), fastPath, cachesFlows, connectTime: await connectTime(daemon) }),
+    createLoadBalancer({
+      logger: log('balancer'),
+      fastPath,
+      cachesFlows,
+      beforePass: () => overlay.flush(),
+      connectTime: await connectTime(daemon),
+    }),
   );
   const followFlowCache = (): void => {
     overlay.setCachesFlows(defaults.has('flow-cache'));

@@ -212,6 +212,7 @@ class FakeNetworking {
       networks: () => this.localNetworks,
       gatewayNetwork: () => this.gateway,
       inspect: () => [],
+      flush: () => {},
       pauseRepairs: () => {},
       setCachesFlows: () => {},
       hostNetwork: () => ({ subnets: [], gatewaySubnet: '', mtu: 1500, wireguardMtu: 1440 }),

@@ -44,6 +44,8 @@ export interface LoadBalancerOptions {
   readonly fastPath?: ProgramOptions['mode'];
   /** Whether busy connections of published ports bypass the host's firewall. It needs `fastPath`. */
   readonly cachesFlows?: boolean;
+  /** Makes the tasks that have a peer record reachable. Otherwise their first connections could be lost. */
+  readonly beforePass?: () => void;
   /** How often records are checked, and tables instead of waiting for the kernel's notifications; milliseconds. */
   readonly auditIntervalMs?: number;
   /** How often tasks are checked for servers that listen on IPv6; milliseconds. */
@@ -87,7 +89,10 @@ class Balancer implements LoadBalancer {
     this.#report = createReport(logger);
     this.#tables = new TableWatch(logger, auditIntervalMs);
     this.#connectTime = openConnectTime(options.connectTime ?? { mode: 'off', cgroup: undefined }, logger);
-    this.#passes = new Passes((networks) => this.#program(networks));
+    this.#passes = new Passes((networks) => {
+      options.beforePass?.();
+      return this.#program(networks);
+    });
     const graceMs = options.lostGraceMs ?? recordGraceMs;
     this.#services = new ClusterServices(graceMs, (networkId) => this.#passes.schedule(networkId));
     this.reservations = new Reservations(this.#host, { logger });

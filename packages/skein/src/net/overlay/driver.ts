@@ -257,6 +257,10 @@ class Driver implements OverlayDriver {
     return { ...addresses, ...prepared, name: gatewayBridgeName, created: new Date(created), endpoints };
   }
 
+  flush(): void {
+    this.#networks.flush();
+  }
+
   pauseRepairs(isPaused: boolean): void {
     this.#host.repairs.isPaused = isPaused;
     if (!isPaused) this.#networks.resynchronize();

@@ -331,6 +331,8 @@ export interface OverlayDriver extends AsyncDisposable {
   removeGateway(): Promise<void>;
   /** Changes the option `cachesFlows`. */
   setCachesFlows(isOn: boolean): void;
+  /** Writes the forwarding rows of the peer records that have just arrived. */
+  flush(): void;
   /** Stops repairing forwarding rows that other programs change, or repairs all. For labs. */
   pauseRepairs(isPaused: boolean): void;
   /** Compares the kernel's forwarding rows with the peer records, for diagnosis. Writes only what is due anyway. */
