@@ -109,7 +109,10 @@ test("a dead daemon's containers stay within reach", async (t) => {
 
   await t.test('a container that exits leaves the tasks of its service', async () => {
     process.kill(brief, 'SIGKILL');
-    await until('the name is gone', () => cluster.run('node1', `docker exec ${old} nslookup tasks.brief.`).exitCode !== 0);
+    await until(
+      'the name is gone',
+      () => cluster.run('node1', `docker exec ${old} nslookup tasks.brief.`).exitCode !== 0,
+    );
   });
 
   await t.test('no request, lookup or packet is lost, also while the next daemon adopts the containers', async () => {
