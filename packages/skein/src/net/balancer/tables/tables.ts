@@ -176,7 +176,8 @@ function virtualIps(
     .dispatch(servicesMap, addressType[family])
     .dispatch(refusedMap, addressType[family])
     .chain('output', translation('output'), [dispatchByAddress(servicesMap, family)])
-    .chain('refusal', { ...filter, hook: 'output' }, [dispatchByAddress(refusedMap, family)])
+    // The kernel tracks connections only while a rule needs that. Those to the last, draining task have to go on.
+    .chain('refusal', { ...filter, hook: 'output' }, [isTranslated, accept], [dispatchByAddress(refusedMap, family)])
     // The container may be a router, as a VPN server is for its clients.
     .chain('forwarded', translation('prerouting'), [dispatchByAddress(servicesMap, family)])
     .chain('forwarded-refusal', { ...filter, hook: 'forward' }, [dispatchByAddress(refusedMap, family)]);
