@@ -1,8 +1,8 @@
 /** The job runs once at the start of each minute. */
 import { timestampMs } from '@bufbuild/protobuf/wkt';
-import type { Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import type { Node, Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State, TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Container } from '../kernel/kernel.ts';
 import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
@@ -33,7 +33,12 @@ export function dueRuns(world: World): Rule {
         serviceAnnotations?.name === 'job' &&
         ((status?.state ?? 0) <= TaskState.RUNNING || desiredState === TaskState.READY);
       const isStuck = world.hosts.some((host) => host.hasFault(5_000) && tx.tasksByNode(host.nodeId).some(isOpen));
-      return isStuck && 'the host of this run or the former has a fault';
+      if (isStuck) return 'the host of this run or the former has a fault';
+      // docs/adr/0011-deaths.md: a node waits 15 s for its only manager, and a power cut closes no connection.
+      const isAway = (node: Node): boolean =>
+        node.status?.state === NodeStatus_State.UNKNOWN && tx.tasksByNode(node.id).some(isOpen);
+      const isBack = world.leader?.troubledMs(limitMs, 'host') && tx.list('node').some(isAway);
+      return Boolean(isBack) && "the run's node has not noticed the leader's power cut yet";
     });
   }
 
