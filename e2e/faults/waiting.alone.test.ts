@@ -148,7 +148,8 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
     until('it listens', async () => !(await ask(cluster, withBpf, 'web:80')).join().startsWith('E'));
 
   await t.test('no lookup or connection fails in updates of one replica, and the task sees its clients', async () => {
-    const callers = await startCallers(cluster, 'repeat', everyWay(80));
+    // A task runs for only two seconds here, and has to answer all that have waited for it.
+    const callers = await startCallers(cluster, 'slowly', everyWay(80));
     for (let update = 1; update <= updates; update++) {
       await docker(`service update -q --env-add V=${update} web`);
       await listens();
@@ -163,7 +164,7 @@ test('connections wait for a service, and never for a dead task', { timeout: 1_5
   });
 
   await t.test('a kill costs only the connections until the other hosts know of it', async () => {
-    const callers = await startCallers(cluster, 'repeat', everyWay(80));
+    const callers = await startCallers(cluster, 'slowly', everyWay(80));
     const outages: { killedAt: number; knownAt: number }[] = [];
     for (let kill = 0; kill < kills; kill++) {
       const id = (await cluster.mustAsync('node3', 'docker ps -q -f name=^web')).trim();

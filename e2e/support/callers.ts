@@ -6,9 +6,10 @@
  * |---|---|
  * | `once` | asks each target for `/` |
  * | `repeat` | does so ten times a second until SIGTERM, each time with a new lookup and connection. SIGINT then ends the open calls |
+ * | `slowly` | the same, three times a second |
  * | `idle` | connects, and waits until the connections end |
  *
- * The last two print `callingNotice` on standard error once all targets have answered. At the end, it prints the calls as JSON.
+ * All but the first print `callingNotice` on standard error once all targets have answered. At the end, it prints the calls as JSON.
  */
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -52,13 +53,13 @@ async function call(target: string, opened?: Socket): Promise<Call> {
   }
 }
 
-async function repeat(targets: readonly string[]): Promise<Promise<Call>[]> {
+async function repeat(targets: readonly string[], everyMs: number): Promise<Promise<Call>[]> {
   const stopped = new AbortController();
   process.once('SIGTERM', () => stopped.abort()).once('SIGINT', () => abandoned.abort());
   for (const target of targets) while (!stopped.signal.aborted && (await call(target)).error) await sleep(pauseMs);
   console.error(callingNotice);
   const calls: Promise<Call>[] = [];
-  for (; !stopped.signal.aborted; await sleep(pauseMs)) calls.push(...targets.map((target) => call(target)));
+  for (; !stopped.signal.aborted; await sleep(everyMs)) calls.push(...targets.map((target) => call(target)));
   return calls;
 }
 
@@ -70,7 +71,7 @@ async function idle(targets: readonly string[]): Promise<Promise<Call>[]> {
 
 if (import.meta.main) {
   const [mode, ...targets] = process.argv.slice(2);
-  const calls =
-    mode === 'once' ? targets.map((target) => call(target)) : await (mode === 'idle' ? idle : repeat)(targets);
+  const begin = () => (mode === 'idle' ? idle(targets) : repeat(targets, mode === 'slowly' ? 333 : pauseMs));
+  const calls = mode === 'once' ? targets.map((target) => call(target)) : await begin();
   console.log(JSON.stringify(await Promise.all(calls)));
 }

@@ -32,7 +32,7 @@ export async function ask(cluster: Cluster, { host, enter }: Place, ...targets: 
 export type Callers = readonly (readonly [Place, ...targets: string[]])[];
 
 /** Resolves when all targets have answered. The targets of the calls begin with their client's host. */
-export async function startCallers(cluster: Cluster, mode: 'repeat' | 'idle', callers: Callers) {
+export async function startCallers(cluster: Cluster, mode: 'repeat' | 'slowly' | 'idle', callers: Callers) {
   const started = callers.map(([{ host, enter }, ...targets]) => ({
     host,
     process: cluster.start(host, [...enter, process.execPath, program, mode, ...targets]),
