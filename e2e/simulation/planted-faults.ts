@@ -30,12 +30,8 @@ export const faultsOfRules: Record<RuleName, Fault> = {
     'isWanted(task) && hasPlace(task)',
     'isWanted(task) && task.status?.state === TaskState.RUNNING && hasPlace(task)',
   ],
-  // A silent daemon counts as a dead host.
-  ended: [
-    `${manager}/dispatcher/ended-tasks.ts`,
-    'NodeStatus_State.DOWN && !node.status.hostAnswers',
-    'NodeStatus_State.DOWN',
-  ],
+  // Nodes ignore the leader's word.
+  ended: ['skein/src/net/balancer/services/cluster-services.ts', 'this.#endedTasks.size === 0', 'true'],
   names: ['gossip/src/networkdb/newcomers.ts', 'if (each !== newest) this.#end(each);', 'if (false) this.#end(each);'],
   addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
   database: ['skein/src/swarm/spec/volumes.ts', "(waits ? 'wait' : 'follow')", "'follow'"],
