@@ -2313,7 +2313,7 @@ components:
         Change:
           type: string
         Risk:
-          description: What it can delete or take away. May be empty.
+          description: The data or access that the default may remove. May be empty.
           type: string
         Nodes:
           description: Empty for a default of the swarm.

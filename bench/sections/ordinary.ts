@@ -1,4 +1,4 @@
-/** What the clients of an ordinary service notice of an update, a crash and a lost host: one replica, no health check, the defaults. */
+/** Measures the clients of an ordinary service in an update, a crash and a lost host. It has one replica and no health check. */
 import { on } from 'node:events';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
@@ -74,7 +74,7 @@ class Scene {
     this.#services = services;
   }
 
-  /** Each crash has a service of its own, because it needs a task that is no longer new. */
+  /** Each crash has a service of its own, because its task has to be older than the wait. */
   static async prepare(bench: Bench, swarm: Swarm): Promise<Scene> {
     const services = ['host', 'update', ...Array.from(bench.rounds(), (round) => `crash${round}`)];
     await swarm.createNetwork(network);

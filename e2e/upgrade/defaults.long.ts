@@ -16,7 +16,7 @@ const [goBack = ''] = commandsOf('docs/operations/defaults.md#go-back', 1);
 const web = `docker service create --detach --no-resolve-image --name web --mode global --stop-signal KILL -p 8080:80 \\
   --mount type=bind,source=/run/docker.sock,target=/api ubuntu httpd -f -h /etc`;
 
-/** What a host does, as any release from 0.3.0 on can be asked. */
+/** Reads a host's behaviour, with requests that every release since 0.3.0 answers. */
 const ofHost = `
 root=$(docker info -f {{.DockerRootDir}})
 docker info -f '{{.Driver}} {{.FirewallBackend.Info}}'
@@ -30,7 +30,7 @@ for socket in /run/docker.sock /proc/$(docker inspect -f {{.State.Pid}} $(docker
   curl -s -m 20 -o /dev/null -w '%{http_code}\\n' --unix-socket $socket http://a/skein/facts
 done`;
 
-/** What the swarm does, and whether a manager answers for the task on node3. */
+/** Reads the swarm's behaviour, and whether a manager answers for the task on node3. */
 const ofSwarm = `
 curl -s -m 20 --unix-socket /run/skein.sock http://a/skein/volumes | grep -o '"Default":"[a-z]*"'
 task=$(docker service ps -q -f node=node3 -f desired-state=running web)

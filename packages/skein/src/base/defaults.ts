@@ -8,9 +8,9 @@ export interface Default {
   readonly release: string;
   /** Managers decide by a swarm's default, and each daemon by a host's. */
   readonly scope: 'swarm' | 'host';
-  /** What it changes, as a sentence without the full stop. */
+  /** The default's effect, as a sentence without the full stop. */
   readonly change: string;
-  /** What it can delete, or take away from a running tool. Users have to confirm that. */
+  /** The default may delete data, or take something from a running tool. Users have to confirm this text. */
   readonly risk?: string;
   /** The words for off and on, if its setting has others. */
   readonly words?: readonly [off: string, on: string];

@@ -162,7 +162,7 @@ export interface DefaultChange {
   From: string;
   To: string;
   Change: string;
-  /** What it can delete or take away. May be empty. */
+  /** The data or access that the default may remove. May be empty. */
   Risk: string;
   /** Empty for a default of the swarm. */
   Nodes: string[];

@@ -32,7 +32,7 @@ export interface Label {
   readonly page?: string;
   /** When a change applies. */
   readonly applies?: string;
-  /** What happens to an invalid value. */
+  /** The treatment of an invalid value, for the reference. */
   readonly invalid?: string;
   /** The lowest role that may set it. `deploy` is only for labels that reach neither the host nor another stack. */
   readonly role: 'deploy' | 'admin';

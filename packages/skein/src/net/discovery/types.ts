@@ -32,7 +32,7 @@ export interface Resolver {
   readonly ndots?: number;
 }
 
-/** What the managers tell every node, because gossip has only the records of running tasks. */
+/** The managers send this list to every node, because gossip has only the records of running tasks. */
 export interface ServiceList {
   /** Their names and virtual IPs exist also without a task. An unchanged service is the same object as before. */
   readonly services: readonly ListedService[];

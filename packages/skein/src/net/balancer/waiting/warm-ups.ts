@@ -24,7 +24,7 @@ export interface WarmUp {
 
 interface Watched extends WarmUp {
   readonly since: number;
-  /** What the task's table was written for. */
+  /** The wait and the open ports in the task's table. */
   written: string;
   listening: Listening;
   lookedAt: number;
