@@ -176,8 +176,7 @@ function virtualIps(
     .dispatch(servicesMap, addressType[family])
     .dispatch(refusedMap, addressType[family])
     .chain('output', translation('output'), [dispatchByAddress(servicesMap, family)])
-    // The kernel tracks connections only while a rule needs that. Those to the last, draining task have to go on.
-    .chain('refusal', { ...filter, hook: 'output' }, [isTranslated, accept], [dispatchByAddress(refusedMap, family)])
+    .chain('refusal', { ...filter, hook: 'output' }, [dispatchByAddress(refusedMap, family)])
     // The container may be a router, as a VPN server is for its clients.
     .chain('forwarded', translation('prerouting'), [dispatchByAddress(servicesMap, family)])
     .chain('forwarded-refusal', { ...filter, hook: 'forward' }, [dispatchByAddress(refusedMap, family)]);
@@ -185,7 +184,9 @@ function virtualIps(
   for (const [key, tasks] of services) {
     // The bridge answers ping, so a task that never listens answers from its start.
     const passing = [[isControl(family), accept], ...(waiting?.has(key) ? [[transport('tcp'), accept]] : [])];
-    const rules = tasks.length === 0 ? [...passing, ...refuse(family)] : balance(tasks, offset);
+    // The kernel tracks connections only while a rule needs that. Those to the last, draining task have to go on.
+    const tracking = [isTranslated, accept];
+    const rules = tasks.length === 0 ? [tracking, ...passing, ...refuse(family)] : balance(tasks, offset);
     const [kind, map] = tasks.length === 0 ? (['refuse', refusedMap] as const) : (['vip', servicesMap] as const);
     branches.set(chainOfAddress(kind, key), { map, keys: [key], acceptedIn, rules });
   }
