@@ -15,7 +15,8 @@ const families = [
 for (const { family, build, virtualIp, task, flags } of families)
   test(`an open connection goes on while the last task of a container's networks drains (${family})`, async (context) => {
     using namespace = NetworkNamespace.temporary();
-    const ip = (...words) => execFileSync('nsenter', [`--net=/proc/${process.pid}/fd/${namespace.fd}`, 'ip', ...words]);
+    const ip = (...words: string[]) =>
+      execFileSync('nsenter', [`--net=/proc/${process.pid}/fd/${namespace.fd}`, 'ip', ...words]);
     ip('link', 'set', 'lo', 'up');
     for (const address of [virtualIp, task]) ip('address', 'add', address, 'dev', 'lo', ...flags);
     const server = await tcpServerIn(namespace, { address: task, port }, (accepted) => {
@@ -23,13 +24,15 @@ for (const { family, build, virtualIp, task, flags } of families)
       accepted.pipe(accepted);
     });
     context.after(() => server.close());
-    const [serving, draining] = [[task], []].map((tasks) => build('client', new Map([[virtualIp, tasks]]), undefined));
+    const serving = build('client', new Map([[virtualIp, [task]]]), undefined);
     using nft = Nftables.open(namespace);
     nft.replaceTable({ family: serving.family, name: serving.name }, tableObjects(serving));
     const connection = await connectTcpIn(namespace, { address: virtualIp, port, timeoutMs: 5_000 });
     context.after(() => connection.destroy());
 
-    nft.run(difference(serving, draining));
+    const steps = difference(serving, build('client', new Map([[virtualIp, []]]), undefined));
+    assert.ok(steps);
+    nft.run(steps);
     connection.write('still here');
     const [answer] = await once(connection, 'data', { signal: AbortSignal.timeout(5_000) });
     assert.equal(String(answer), 'still here');
