@@ -2112,7 +2112,7 @@ components:
           description: "Failed at the client in another way: no free local port, an ICMP error, a virtual IP without tasks. Absent if 0."
           type: number
         waits:
-          description: Have waited for a second or more for a task, or for a new task's port. That is no failure. Absent if 0.
+          description: Waited a second or more for a task, or for a new task's port. A wait does not count as a failure. Absent if 0.
           type: number
         resets:
           description: Ended by one side before both had closed them.

@@ -35,7 +35,7 @@ function releaseOf(call: Call): string {
   const release = pathParameter(call, 'release');
   if (release === 'newest') return newestDefaults;
   if (defaultReleases.includes(release)) return release;
-  throw invalid(`there are no defaults of ${JSON.stringify(release)}: use one of ${defaultReleases.join(', ')}`);
+  throw invalid(`release ${JSON.stringify(release)} has no defaults: use one of ${defaultReleases.join(', ')}`);
 }
 
 async function ask({ nodes }: Engine, node: Node, signal: AbortSignal) {

@@ -98,7 +98,7 @@ export type Connections = {
   readonly unanswered: number;
   /** Failed at the client in another way: no free local port, an ICMP error, a virtual IP without tasks. Absent if 0. */
   readonly otherErrors?: number;
-  /** Have waited for a second or more for a task, or for a new task's port. That is no failure. Absent if 0. */
+  /** Waited a second or more for a task, or for a new task's port. A wait does not count as a failure. Absent if 0. */
   readonly waits?: number;
   /** Ended by one side before both had closed them. */
   readonly resets: number;

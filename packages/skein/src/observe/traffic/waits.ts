@@ -4,7 +4,7 @@ import type { Endpoints } from './endpoints.ts';
 
 type Task = ReturnType<Endpoints['listeningTasks']>[number];
 
-/** What has waited between two readings. */
+/** The places where connections have waited between two readings. */
 export interface Waited {
   readonly networkIds: ReadonlySet<string>;
   readonly atVirtualIp: (networkId: string, address: string) => boolean;

@@ -29,7 +29,7 @@ function loops(task: Task, slot: readonly Task[]): boolean {
   return latest.length === falseStarts && latest.every((other) => isAlike(other) && isFalseStart(other));
 }
 
-/** A task that was killed after it had served is no false start. */
+/** A task that was killed after it had served does not count as a false start. */
 function isFalseStart(task: Task): boolean {
   const state = stateOf(task);
   if (isAlive(task) || state === TaskState.SHUTDOWN) return false;

@@ -33,7 +33,7 @@ export class Targets {
   }
 
   /**
-   * @param waits whether connections to the target have waited for a task. Their silence is no failure.
+   * @param waits whether connections to the target have waited for a task. Their silence does not count as a failure.
    * @returns the outcomes since the last reading.
    */
   read(now: number, waits: (target: Target) => boolean = () => false): CountedTarget[] {
