@@ -8,6 +8,8 @@ import {
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 
 export const volume = 'data';
+/** The registry has no tag of it. */
+export const missingImage = 'broken-tag';
 /** It is the same on all hosts, like a disk of a cloud. */
 export const [plugin, pluginVolume] = ['disks', 'disk'];
 

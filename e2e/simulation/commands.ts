@@ -19,7 +19,7 @@ import {
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { currentPath, runningChange } from '../../packages/skein/src/swarm/manager/data-path/paths.ts';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
-import { cache, specOf, volume } from './application.ts';
+import { cache, missingImage, specOf, volume } from './application.ts';
 import type { Host } from './host.ts';
 import { absent, pathValue } from './rules/changes.ts';
 import { type Excuse, needs, type Outcome, type Request, User } from './user.ts';
@@ -38,7 +38,7 @@ export class Commands extends User {
       await this.createConfig();
       await this.read();
     },
-    update: () => this.#update(this.world.dice.chance(0.25) ? 'broken' : 'web'),
+    update: () => this.#update(this.world.dice.pick(['broken', missingImage, 'web', 'web', 'web'] as const) ?? 'web'),
     rollback: () => {
       this.#webCommands++;
       return this.updateService('rollback', 'web');
@@ -99,7 +99,7 @@ export class Commands extends User {
   }
 
   /** A good image has to arrive, and a broken one has to be rolled back. */
-  async #update(kind: 'web' | 'broken'): Promise<void> {
+  async #update(kind: 'web' | 'broken' | typeof missingImage): Promise<void> {
     const { world } = this;
     const [image, number] = [`${kind}:${world.nextNumber()}`, ++this.#webCommands];
     if (!(await this.updateService(`update --image ${image}`, 'web', (spec) => setImage(spec, image)))) return;

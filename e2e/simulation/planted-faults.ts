@@ -21,6 +21,12 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   grace: [`${manager}/dispatcher/constants.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
   failover: [`${manager}/failover.ts`, "? 'patient' : 'fast';", "? 'patient' : 'patient';"],
   updates: [`${manager}/orchestrator/rollout.ts`, 'restarting >= parallelism', 'restarting > parallelism'],
+  // An order counts as done when it is placed.
+  images: [
+    `${manager}/successors/successors.ts`,
+    "if (state === State.READY) return { is: 'ready'",
+    "if (state !== State.FAILED) return { is: 'ready'",
+  ],
   // Names and addresses do not outlast their daemon.
   reach: ['skein/src/net/discovery/records.ts', 'recordGraceMs = 60_000;', 'recordGraceMs = 1_000;'],
   // A new daemon has no list until a manager answers.

@@ -15,6 +15,7 @@ import { autolock } from './rules/autolock.ts';
 import { present } from './rules/changes.ts';
 import { failover } from './rules/failover.ts';
 import { grace, releasedTasks } from './rules/grace.ts';
+import { images } from './rules/images.ts';
 import { formerNames } from './rules/peers.ts';
 import { reach } from './rules/reach.ts';
 import { dueRuns, repeatedRuns } from './rules/schedules.ts';
@@ -30,6 +31,7 @@ const rules = [
   grace,
   failover,
   updates,
+  images,
   reach,
   listedNames,
   waits,

@@ -79,6 +79,8 @@ export class Kernel {
   /** By path. */
   readonly namespaces = new Map<string, Namespace>();
   readonly containers = new Map<string, Container>();
+  /** Names without the tag `latest`. */
+  readonly images = new Set<string>();
   readonly volumes = new FakeNode();
   /** The containers for which the plugin's volume is mounted. They need not exist yet, or run any more. */
   readonly pluginHolders = new Set<string>();

@@ -9,7 +9,7 @@ import type {
   Volume,
   Volumes,
 } from '../../../packages/skein/src/runtime/container/types.ts';
-import { plugin, pluginVolume } from '../application.ts';
+import { missingImage, plugin, pluginVolume } from '../application.ts';
 import { currentProcess } from '../platform/process.ts';
 import { type Container, inert, ownKernel } from './kernel.ts';
 import { NetworkNamespace } from './netlink.ts';
@@ -90,13 +90,31 @@ const volumes = partOf<Volumes>({
   },
 });
 
+/** Only updates bring large images, and those that the registry lacks. */
+const images = inert<Images>({
+  exchange: partOf<Images['exchange']>({ describe: async () => undefined }),
+  async find(name) {
+    if (!ownKernel().images.has(name)) throw new SkeinError('NotFound', `No such image: ${name}`);
+    return name;
+  },
+  async *pull(reference, { signal = new AbortController().signal }) {
+    const [kernel, name] = [ownKernel(), reference.replace(/:latest$/, '')];
+    const isLarge = name.includes(':') && !kernel.images.has(name) && currentProcess().scheduler.dice.chance(0.3);
+    for (let left = isLarge ? 4 : 1; left > 0; left--) {
+      yield { status: 'Downloading', id: 'layer', progressDetail: { current: 4 - left, total: 4 } };
+      await unlessAborted(
+        slowly(3_000, () => {}),
+        signal,
+      );
+    }
+    if (name.startsWith(missingImage)) throw new SkeinError('NotFound', `manifest for ${name} not found`);
+    kernel.images.add(name);
+  },
+});
+
 export const runtime = inert<ContainerRuntime>({
   volumes,
-  images: inert<Images>({
-    async *pull() {
-      yield* await slowly(3_000, () => []);
-    },
-  }),
+  images,
   find: (id) => find(id).id,
   state(id) {
     const { state, health, exitCode: ExitCode } = find(id);

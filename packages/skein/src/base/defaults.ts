@@ -85,6 +85,13 @@ const table = [
     change: 'A service keeps its name without a task, and new connections wait up to 30 s for a task that listens',
     risk: 'Clients that expect a quick refusal wait for their own timeout, and new tasks get more health checks',
   },
+  {
+    name: 'image-first',
+    release: '0.5.0',
+    scope: 'swarm',
+    change: 'A task stops only when a node has the image of its successor, and a single replica gets a spare image',
+    risk: "An update that no node can run fails at once, and one more node gets a single replica's image and registry login",
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

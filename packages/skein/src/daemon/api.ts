@@ -2,8 +2,6 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../api/index.ts';
-import { diskSpace } from '../base/host/disk-space.ts';
-import { ifCode } from '../base/index.ts';
 import { ClusterUsage, clusterNodes } from '../observe/index.ts';
 import { type Builder, ImageBuilder } from '../runtime/build/index.ts';
 import { BuildKit, defaultBuildKitImage } from '../runtime/buildkit/index.ts';
@@ -12,6 +10,7 @@ import { DiskCleaner } from '../tasks/disk-cleaner.ts';
 import { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import { removeForwardSockets, TaskReach } from '../tasks/reach/index.ts';
 import { VolumeNeeds } from '../tasks/volumes/index.ts';
+import { spaceOf } from './disk-space.ts';
 import { dockerSocketPath, linkDockerSocket, openDockerSocket } from './docker-socket.ts';
 import { renewSocketMounts } from './keeper/index.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
@@ -26,7 +25,7 @@ import { productVersion } from './version.ts';
 export async function openApi(
   daemon: DaemonProcess,
   { overlay, balancer, network, nodeNetworks }: Networking,
-  { swarm, taskExecs, nodeVolumes, diagnosis, verdicts }: SwarmParts,
+  { swarm, taskExecs, nodeVolumes, diagnosis, verdicts, isSpareImage }: SwarmParts,
   { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
 ): Promise<void> {
   const { parts, isPurge, settings, live, paths, layout, defaults, stored, keeper, events, logger, log } = daemon;
@@ -131,10 +130,10 @@ export async function openApi(
   parts.use(
     new DiskCleaner({
       isOn: () => defaults.has('disk-cleanup'),
-      space: async (what) => (await diskSpace(layout[what]).catch(ifCode('ENOENT'))) ?? diskSpace(paths.dataRoot),
+      space: (what) => spaceOf(daemon, what),
       builder,
       images: runtime.images.spare,
-      needs,
+      needs: { isNeeded: async (image, signal) => !isSpareImage(image.id) && needs.isNeeded(image, signal) },
       events,
       logger: log('disk'),
     }),

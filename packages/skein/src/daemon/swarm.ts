@@ -1,6 +1,7 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { lackOf } from '../base/host/disk-space.ts';
 import { collectAtSteadyGrowth } from '../base/host/garbage.ts';
 import { allowancePlugins } from '../base/index.ts';
 import { defaultsPlugin } from '../base/swarmkit/features.ts';
@@ -18,6 +19,7 @@ import { ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
+import { spaceOf } from './disk-space.ts';
 import { dockerSocketPath, isLinked } from './docker-socket.ts';
 import { placeStore, readHang } from './keeper/index.ts';
 import { defaultSocketPath } from './listen.ts';
@@ -45,6 +47,7 @@ export async function openSwarm(
   const attachments = new Attachments(logger);
   const cgroup = settings['host-cgroup'] === '/' ? undefined : await unifiedCgroup(settings['host-cgroup']);
   let address = '';
+  let isSpareImage = (_id: string): boolean => false;
   const watch = parts.use(
     new HostWatch({
       directories: watchedDirectories(daemon),
@@ -135,9 +138,11 @@ export async function openSwarm(
       serviceList: networking.serviceList,
       tlsInfo,
       fitness: watch,
+      isDiskLow: async () => lackOf(await spaceOf(daemon, 'containerd'), 'low') !== undefined,
       isRestarting: () => daemon.stop.isRestart,
       logger,
     });
+    isSpareImage = (id) => executor.orderedImages.isSpare(id);
     const leave = async (): Promise<void> => {
       diagnosis.leave();
       await beforeLeaving();
@@ -171,6 +176,7 @@ export async function openSwarm(
     diagnosis,
     verdicts,
     nodeVolumes,
+    isSpareImage: (id: string) => isSpareImage(id),
     taskExecs: parts.use(new TaskExecs({ queries, swarm })),
   };
 }

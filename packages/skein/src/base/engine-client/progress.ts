@@ -1,5 +1,6 @@
 /** Tells from its tasks how far a service has come. */
 import { mayFinish } from '../containers/compose-labels.ts';
+import { successorWaitIn } from '../containers/task-waits.ts';
 import type { Service, SwarmNode, Task } from '../engine-api/index.ts';
 
 /** The states of a running task in order (swarmkit TaskState). A task in any other state has ended. */
@@ -83,6 +84,10 @@ export function readProgress(
     tasks: lines(chosen, (key) => `${slots.indexOf(key) + 1}/${wanted}`),
   };
 }
+
+/** @param tasks of any spec. @returns what an update waits for before it stops the next task. */
+export const awaitedBy = (tasks: readonly Task[]): string | undefined =>
+  tasks.flatMap((task) => (desired(task) === 'running' && successorWaitIn(task.Status?.Err ?? '')) || [])[0];
 
 const desired = (task: Task) => task.DesiredState ?? '';
 export const stateOf = (task: Task): string => task.Status?.State ?? '';

@@ -133,6 +133,17 @@ export const skeinLabels = {
       'How long new TCP connections wait for a task that listens. The default is `30s` with the defaults of 0.5.0, and otherwise `0`',
     applies: atOnce,
   },
+  imageFirst: {
+    ...ofService,
+    key: 'skein.image-first',
+    page: '../guides/services.md#the-image-comes-first',
+    values: booleans,
+    effect: [
+      'A task stops only when a node that can run its successor has the image. This is the default with the defaults of 0.5.0',
+      'A task stops first, as with Docker, and no node keeps a spare image',
+    ],
+    applies: atOnce,
+  },
   virtualIp: {
     ...ofService,
     key: 'skein.virtual-ip',

@@ -39,6 +39,8 @@ const builtIn = [
   'bound-logins',
   // The node asks the swarm before it gives a connection a role.
   'grants',
+  // The leader can order the node to fetch an image.
+  'image-orders',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -103,7 +103,10 @@ export function reportText(report: DoctorReport): string {
       : `${checks.length - failed.size - unknown} of ${checks.length} checks passed${unknown > 0 ? `; ${unknown} could not run everywhere` : ''}.`;
   const remarks = [
     ...(worker ? ['This node is a worker, so only this host was checked. A manager checks services and quorum.'] : []),
-    ...notes.map(({ subject }) => `Note: ${subject}.`),
+    // A note about a program says little without its cause, such as the output of a health check.
+    ...notes.map(
+      ({ check, subject, cause }) => `Note: ${subject}${check === 'programs' && cause ? ` (${cause})` : ''}.`,
+    ),
   ];
   const seconds = durationMs > 0 ? `${(durationMs / 1000).toFixed(1)} s` : '';
   const lines = wrap([passed, ...remarks].join(' '), lineWidth - seconds.length - 2);

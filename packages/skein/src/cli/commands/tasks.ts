@@ -1,6 +1,8 @@
 import { evidenceIn } from '../../base/containers/evidence.ts';
+import { stepWaitIn } from '../../base/containers/task-waits.ts';
 import type { Task } from '../../base/engine-api/index.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
+import { awaitedBy } from '../../base/engine-client/progress.ts';
 import { naturalOrder } from '../../base/text/natural-order.ts';
 import { printable } from '../../base/text/printable.ts';
 import type { Context } from '../command/command.ts';
@@ -91,12 +93,19 @@ export async function printTasks(context: Context, flags: Flags, tasks: readonly
   if (!full && !flags.changed('format')) printEvidence(context, rows, labels);
 }
 
-/** The table cuts errors where the reason begins. So the latest one of each service follows in full, on standard error. */
+/** The table cuts errors where the reason begins. So each service's latest one, and a wait, follow in full on standard error. */
 function printEvidence({ err }: Context, rows: readonly Row[], labels: ReadonlyMap<string, string>): void {
   const failed = rows.map(({ task }) => task).filter(({ Status }) => evidenceIn(Status?.Err ?? ''));
   const latest = new Map(failed.sort((a, b) => created(a) - created(b)).map((task) => [task.ServiceID, task]));
   for (const { ID, Status } of latest.values())
     err.write(`${printable(`Last failure of ${labels.get(ID ?? '')}: ${Status?.Err}`)}\n`);
+  const waiting = rows.map(({ task }) => task).filter((task) => waitOf(task));
+  for (const task of new Map(waiting.map((each) => [each.ServiceID, each])).values())
+    err.write(`${printable(`${labels.get(task.ID ?? '')} is waiting: ${waitOf(task)}`)}\n`);
+}
+
+function waitOf(task: Task): string | undefined {
+  return task.DesiredState === 'shutdown' ? undefined : (awaitedBy([task]) ?? stepWaitIn(task.Status?.Message ?? ''));
 }
 
 const created = (task: Task): number => Date.parse(task.CreatedAt ?? '');

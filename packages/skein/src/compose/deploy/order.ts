@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command-error.ts';
 import { mayFinish } from '../../base/containers/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
-import { activeNodes, readProgress } from '../../base/engine-client/progress.ts';
+import { activeNodes, awaitedBy, readProgress } from '../../base/engine-client/progress.ts';
 import { requireSchedule } from '../../base/engine-client/schedule.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
@@ -129,7 +129,13 @@ export class OrderedDeployment {
         continue;
       }
       const hopeless = await failures.check(service, tasks.filter(isOwn));
-      const stuck = this.#advance(progress, service, (isJob(service.Spec) ? tasks : current).filter(isOwn), nodes);
+      const stuck = this.#advance(
+        progress,
+        service,
+        (isJob(service.Spec) ? tasks : current).filter(isOwn),
+        nodes,
+        awaitedBy(tasks.filter(isOwn)),
+      );
       progress.problem = updateProblem(progress, service) ?? hopeless ?? stuck;
       if (progress.problem !== undefined && this.#isOptional(progress.service.key))
         reporter.warn(`Continuing without ${progress.service.name}, which is not required: ${progress.problem}`);
@@ -142,6 +148,7 @@ export class OrderedDeployment {
     service: Service,
     current: readonly Task[],
     nodes: ReadonlyMap<string, string>,
+    awaited: string | undefined,
   ): string | undefined {
     const { wanted, tasks } = readProgress(service, current, nodes);
     /** @returns for how long the condition has held; -1 if it does not. */
@@ -168,7 +175,8 @@ export class OrderedDeployment {
 
     const pending = tasks.find(({ state, error }) => ['new', 'pending'].includes(state) && error !== '');
     const next = tasks.find(({ state }) => !good.includes(state));
-    const detail = next ? ` (${next.error || next.state})` : progress.isStable || upMs < 0 ? '' : ' (verifying)';
+    const reason = next ? next.error || next.state : (awaited ?? (progress.isStable || upMs < 0 ? '' : 'verifying'));
+    const detail = reason && ` (${reason})`;
     const hasExited = count(good) > 0 && count(['running']) === 0;
     const text = `${count(good)} of ${wanted ?? 0} tasks ${job || hasExited ? 'complete' : 'running'}${detail}`;
     if (action !== 'keep' || !progress.isStable || this.#shown.has(name)) this.#show(name, text);

@@ -434,6 +434,8 @@ export type ReplicaFacts = {
   readonly hasNoNode?: boolean;
   /** Why its update has stopped halfway. */
   readonly pausedUpdate?: string;
+  /** The update is paused because no new task could start. */
+  readonly isRefused?: boolean;
   /** All its tasks have the spec of that update. */
   readonly isUpToDate?: boolean;
   /** For each task that ran when its node went down, and has no successor that runs: that node's ID. */

@@ -1,6 +1,7 @@
 /** Whether a service has its tasks, from the manager's store. Pure. */
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { evidenceIn, lostText, memoryLimitIn } from '../../base/containers/evidence.ts';
+import { stepWaitIn, withoutSuccessorWait } from '../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   RestartPolicy_RestartCondition,
@@ -66,7 +67,7 @@ export function replicasOf(
     slots.find(({ crashes }) => crashes > 0) ??
     slots.find(({ state }) => state === 'missing') ??
     slots.find(({ hasRelapses }) => hasRelapses);
-  const { state, message = '' } = service.updateStatus ?? {};
+  const { state, message = '', isRefused } = service.updateStatus ?? {};
   const isPaused = state === UpdateStatus_UpdateState.PAUSED || state === UpdateStatus_UpdateState.ROLLBACK_PAUSED;
   const lostOn = histories
     .filter((_, index) => slots[index]?.state === 'missing')
@@ -84,6 +85,7 @@ export function replicasOf(
     ...(state === UpdateStatus_UpdateState.PAUSED && service.previousSpec && { canRollBack: true }),
     ...(mode.case === 'global' && all === 0 && !isNew && { hasNoNode: true }),
     ...(isPaused && { pausedUpdate: message, isUpToDate }),
+    ...(isPaused && isRefused && { isRefused }),
     ...(lostOn.length > 0 && { lostOn }),
     hasNewTasks: slots.some(({ isYoung }) => isYoung),
   };
@@ -117,17 +119,19 @@ function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<st
   const runs = (task: Task): boolean => stateOf(task) === TaskState.RUNNING && !down.has(task.nodeId);
   const crashed = [latest, previous].find((task) => task !== undefined && isCrash(task));
   const isOnLostNode = down.has(latest.nodeId) && stateOf(latest) <= TaskState.RUNNING;
+  const wait = stepWaitIn(latest.status?.message ?? '') ?? '';
+  const ownError = latest.status?.err === wait ? '' : withoutSuccessorWait(latest.status?.err ?? '');
   const error =
-    (isOnLostNode ? 'its node is down' : latest.status?.err) ||
+    (isOnLostNode ? 'its node is down' : ownError) ||
     (crashed && (crashed.status?.err || 'its program ended with exit code 0')) ||
     '';
   const isYoung = isWanted(latest) && (!runs(latest) || now - msOf(latest.status?.appliedAt) < youngMs);
   const slot = (state: Slot['state']): Slot => ({
     state,
-    error,
+    error: state === 'missing' ? error || wait : error,
     ...crashesOf(history, isCrash, now),
     isYoung,
-    nodeId: (latest.status?.err ? latest : crashed)?.nodeId ?? '',
+    nodeId: (ownError ? latest : crashed)?.nodeId ?? '',
     isGivenUp: !isWanted(latest),
   });
   if (history.some((task) => isWanted(task) && runs(task))) return slot('running');
@@ -140,7 +144,7 @@ function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<st
   const isInTime =
     now - createdAt(latest) < waits.reduce((sum, wait) => sum + Number(wait?.seconds ?? 0n) * 1000, startMs);
   const isUpdate = crashed !== undefined && crashed !== latest && !hasSameSpec(crashed, latest);
-  return slot(isInTime && (error === '' || isReplacing || (isUpdate && !latest.status?.err)) ? 'starting' : 'missing');
+  return slot(isInTime && (error === '' || isReplacing || (isUpdate && !ownError)) ? 'starting' : 'missing');
 }
 
 const hasSameSpec = (one: Task, other: Task): boolean => one.specVersion?.index === other.specVersion?.index;

@@ -18,7 +18,7 @@
 export type { ManagedContainerd } from '../containerd/supervisor.ts';
 export { stopManagedContainerd } from '../containerd/supervisor.ts';
 export { decompressed } from '../images/archive.ts';
-export { bestPlatform, runsOnHost } from '../images/platform.ts';
+export { bestPlatform, mayEmulate, runsOnHost } from '../images/platform.ts';
 export { decodeRegistryAuth, decodeRegistryConfig } from '../registry/credentials.ts';
 export { chainIds, hostPlatform, parseImageConfig, parseManifest } from '../registry/manifest.ts';
 export { isLoginFor, registryOfLogin, sourceOf } from '../registry/ownership.ts';

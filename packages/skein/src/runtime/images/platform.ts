@@ -1,6 +1,7 @@
 /** Platforms such as `linux/arm64/v8`, parsed and compared by the rules of Docker's `--platform`. */
 import { readFileSync } from 'node:fs';
-import { invalid } from '../../base/index.ts';
+import { readdir } from 'node:fs/promises';
+import { ifCode, invalid } from '../../base/index.ts';
 import { type Descriptor, hostPlatform } from '../registry/manifest.ts';
 
 export interface Platform {
@@ -127,6 +128,12 @@ export function acceptedPlatforms(wanted?: Platform): readonly Platform[] {
 export function runsOnHost(text: string): boolean {
   const [os = '', architecture = '', variant] = text.split('/');
   return acceptedPlatforms().some((own) => suitsPlatform({ os, architecture, variant }, own));
+}
+
+/** @returns whether the kernel has an emulator for the programs of other processors. */
+export async function mayEmulate(): Promise<boolean> {
+  const formats = (await readdir('/proc/sys/fs/binfmt_misc').catch(ifCode('ENOENT'))) ?? [];
+  return formats.some((name) => /qemu|rosetta|box(64|86)|fex/i.test(name));
 }
 
 /** @returns the best entry of an index. An entry without a platform is the last resort. */

@@ -192,6 +192,7 @@ export class SessionLoop {
       worker,
       reporter,
       dataPath: this.#options.executor.dataPathProgress,
+      images: this.#options.executor.orderedImages,
       clock,
       logger,
       message: async (message) => {

@@ -20,7 +20,7 @@ import {
 import { LogPublisher } from './log-publisher.ts';
 import { watchSilence } from './silence.ts';
 import type { StatusReporter } from './status-reporter.ts';
-import type { AttachmentRequest, DataPathProgress } from './types.ts';
+import type { AttachmentRequest, DataPathProgress, OrderedImages } from './types.ts';
 import type { Worker } from './worker.ts';
 
 /** Time for a manager to answer if another one could take over (swarmkit agent/session.go: dispatcherRPCTimeout). */
@@ -56,6 +56,7 @@ export interface SessionOptions {
   readonly worker: Worker;
   readonly reporter: StatusReporter;
   readonly dataPath?: DataPathProgress | undefined;
+  readonly images?: OrderedImages | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Handles a Session message, before the next one is read and before the first assignments. */
@@ -230,12 +231,12 @@ export class Session {
     }
   }
 
-  /** A new report about the data path does not wait for the next period. */
+  /** A new report about the data path or an image does not wait for the next period. */
   async #heartbeat(signal: AbortSignal): Promise<void> {
-    const { clock, dataPath } = this.#options;
+    const { clock, dataPath, images } = this.#options;
     const due = new Wakeup();
     using listening = new DisposableStack();
-    if (dataPath) listening.defer(dataPath.onReport(() => due.notify()));
+    for (const source of [dataPath, images]) if (source) listening.defer(source.onReport(() => due.notify()));
     while (!signal.aborted) {
       const { period, patience } = await this.#beat(signal);
       this.#patienceMs = millisecondsOf(patience);
@@ -256,6 +257,7 @@ export class Session {
     const request = {
       sessionId: this.#sessionId,
       dataPath: this.#options.dataPath?.report,
+      images: [...(this.#options.images?.reports ?? [])],
       hasOnlyAssigned: this.#hasAssignments && !present.isRemoving,
       ...(unfit && { unfit: { subject: unfit.subject, remedy: unfit.remedy } }),
     };
@@ -307,6 +309,7 @@ export class Session {
         // A later session may have begun meanwhile.
         signal.throwIfAborted();
         if (isComplete || message.services !== undefined) worker.setServices(message.services, isComplete);
+        if (isComplete || message.images) this.#options.images?.set(message.images?.orders ?? [], isComplete);
         if (isComplete) {
           worker.assign(message.changes);
           this.#hasAssignments = true;

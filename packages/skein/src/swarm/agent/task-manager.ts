@@ -1,12 +1,15 @@
 import { withoutOutput } from '../../base/containers/evidence.ts';
+import { withoutStepWait } from '../../base/containers/task-waits.ts';
 import { type Clock, delay, errorText, type Logger, type RepeatedMessages, Wakeup } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState, type TaskStatus } from '../../base/swarmkit/gen/types_pb.js';
-import { step } from './task-step.ts';
+import { type StepOutcome, step } from './task-step.ts';
 import type { Fitness, TaskController } from './types.ts';
 
 /** Pause before a step is retried after a temporary error (swarmkit agent/task.go). */
 const retryPauseMs = 1_000;
+/** How often a long step says what it waits for. Each change is written to the store. */
+const explainMs = 2_000;
 
 export interface TaskManagerOptions {
   /** The task, with its status on this host. */
@@ -68,7 +71,7 @@ export class TaskManager {
       this.#operation = new AbortController();
       const signal = AbortSignal.any([this.#operation.signal, this.#closing.signal]);
       this.#wakeup.reset();
-      const outcome = await step(this.#task, this.controller, signal, () => clock.date());
+      const outcome = await this.#step(signal);
       if (outcome.kind === 'moved')
         this.#moved(this.#hasNotStarted(outcome.status) ? await this.#explained(outcome.status) : outcome.status);
       if (outcome.kind === 'paused') await this.#wakeup.next(this.#closing.signal);
@@ -79,6 +82,32 @@ export class TaskManager {
         }
         await delay(clock, retryPauseMs, signal).catch(() => {});
       }
+    }
+  }
+
+  /** Runs a step, and says in the status what it waits for. */
+  async #step(signal: AbortSignal): Promise<StepOutcome> {
+    const { clock, logger } = this.#options;
+    const { status } = this.#task;
+    const plain = status && { ...status, message: withoutStepWait(status.message) };
+    const ended = new AbortController();
+    const explain = async (before: TaskStatus): Promise<void> => {
+      for (;;) {
+        await delay(clock, explainMs, ended.signal);
+        const wait = await this.controller.waitsFor?.();
+        const message = wait ? `${before.message}: ${wait}` : before.message;
+        if (!ended.signal.aborted && message !== this.#task.status?.message) this.#moved({ ...before, message });
+      }
+    };
+    if (plain?.state === TaskState.PREPARING || plain?.state === TaskState.STARTING)
+      explain(plain).catch((error: unknown) => {
+        if (!ended.signal.aborted)
+          logger.warn({ task: this.#task.id, error: errorText(error) }, 'cannot tell what a task waits for');
+      });
+    try {
+      return await step({ ...this.#task, status: plain }, this.controller, signal, () => clock.date());
+    } finally {
+      ended.abort();
     }
   }
 

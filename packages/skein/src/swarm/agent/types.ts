@@ -4,6 +4,8 @@
  */
 import type {
   DataPathReport,
+  ImageOrder,
+  ImageReport,
   PolicyRules,
   ServiceListChange,
   SessionMessage,
@@ -88,6 +90,8 @@ export interface TaskController {
   shutdown(signal: AbortSignal): Promise<void>;
   /** Removes everything that belongs to the task from this host. */
   remove(signal: AbortSignal): Promise<void>;
+  /** @returns what a long `prepare` or `start` is waiting for. */
+  waitsFor?(): Promise<string | undefined>;
   /** Reported with the status. undefined before the container exists. */
   containerFacts(): Promise<ContainerFacts | undefined>;
   portStatus(): Promise<PortStatus | undefined>;
@@ -114,7 +118,17 @@ export interface DataPathProgress {
   onReport(listener: () => void): () => void;
 }
 
+/** Fetches the images that the leader orders. */
+export interface OrderedImages {
+  readonly reports: readonly ImageReport[];
+  /** @param isComplete a session begins. Its leader may be new, and about to repeat the orders. */
+  set(orders: readonly ImageOrder[], isComplete: boolean): void;
+  /** @returns a function that ends the calls. */
+  onReport(listener: () => void): () => void;
+}
+
 export interface Executor {
+  readonly orderedImages?: OrderedImages | undefined;
   readonly dataPathProgress?: DataPathProgress | undefined;
   readonly fitness?: Fitness | undefined;
   /** A different description than before renews the session. */

@@ -12,7 +12,7 @@ import type { ReadTransaction } from '../store/index.ts';
 import { messages } from './dispatcher/constants.ts';
 import { unmetNeed } from './needs.ts';
 import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
-import { hasData } from './volumes/data.ts';
+import { dataOf, hasData, policyOf as volumePolicyOf } from './volumes/data.ts';
 import { writesToPlugin } from './volumes/plugins.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
@@ -70,6 +70,12 @@ export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): 
     satisfiesPlacement(node, service.spec?.task) &&
     !unmetNeed(tx, task, node);
   return hasMissedHeartbeats(tx, task) && tx.list('node').some(couldRun);
+}
+
+/** @returns whether the task would go to another node if its own were lost. */
+export function everFailsOver(tx: ReadTransaction, service: Service, task: Task): boolean {
+  const waitsForData = dataOf(tx, { service, slot: task.slot, spec: task.spec }).length > 0;
+  return policyOf(service, task) !== 'never' && (!waitsForData || volumePolicyOf(tx, service) === 'follow');
 }
 
 /** @returns whether a new task may start without its data, which is on a node that is down. */

@@ -11,10 +11,12 @@ import { DataKeyRotation } from './data-key-rotation.ts';
 import { DataPathChanger } from './data-path/index.ts';
 import { Drainer } from './drain/index.ts';
 import { type KeyExchange, ManagerStatuses, managersService, type Peers, RoleManager } from './group/index.ts';
+import { ImageOrders } from './image-orders.ts';
 import { Loop } from './loop.ts';
 import { type LocalRoute, startManagerLoops } from './loops.ts';
 import { RestoreWait } from './restore-wait.ts';
 import { LeaderServices, type ManagerPort } from './server/index.ts';
+import { Successors } from './successors/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
 import { Mover } from './volumes/mover.ts';
 import { Survey } from './volumes/survey.ts';
@@ -59,19 +61,30 @@ export class Leader implements AsyncDisposable {
     const context = { store, clock: systemClock, logger };
     const dataPath = new DataPathChanger(context);
     const restoreWait = parts.use(new RestoreWait(context));
+    const orders = parts.use(new ImageOrders(systemClock));
+    const successors = new Successors(systemClock, orders, quarantine);
     const services = parts.use(
-      new LeaderServices({ ...options, ...context, nodeId: own.nodeId, managers, dataPath, quarantine, restoreWait }),
+      new LeaderServices({
+        ...options,
+        ...context,
+        nodeId: own.nodeId,
+        managers,
+        dataPath,
+        quarantine,
+        restoreWait,
+        orders,
+      }),
     );
     parts.use(new Loop(context, dataPath)).start();
     const survey = nodeVolumes && parts.use(new Survey(context, nodeVolumes));
-    parts.use(startManagerLoops({ ...context, localRoutes, quarantine, survey }));
-    const mover = survey && parts.use(new Mover(context, nodeVolumes, survey));
+    parts.use(startManagerLoops({ ...context, localRoutes, quarantine, survey, orders, successors }));
+    const mover = survey && parts.use(new Mover(context, nodeVolumes, survey, successors));
     parts.use(new RoleManager(replication, own.nodeId, logger));
     const members = () => replication.members();
     parts.use(new DataKeyRotation({ ...options, store, ownId: own.nodeId, members }));
     const copied = (move: string): number => mover?.copied(move) ?? 0;
     const control = createControl({ store, logger, localRoutes, quarantine, members, nodeVolumes, copied, dataPath });
-    parts.use(new Drainer(context, control.volumes));
+    parts.use(new Drainer(context, control.volumes, successors));
     return new Leader(control, services, parts.move());
   }
 

@@ -6,10 +6,12 @@ import { Allocator, type LocalRoute, type Quarantine } from './allocator/index.t
 import { BalanceLabels } from './balance-labels.ts';
 import { RootRotation } from './ca/index.ts';
 import { JobClock } from './cron/index.ts';
+import type { ImageOrders } from './image-orders.ts';
 import { KeyManager } from './keymanager.ts';
 import { Loop, type LoopContext } from './loop.ts';
 import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orchestrator/index.ts';
 import { Scheduler } from './scheduler/index.ts';
+import { Spares, type Successors } from './successors/index.ts';
 import { TaskRecall } from './volumes/recall.ts';
 import { ClaimRecorder } from './volumes/recorder.ts';
 import type { Survey } from './volumes/survey.ts';
@@ -23,15 +25,18 @@ export interface ManagerLoopsOptions extends LoopContext {
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
   /** Without it, the managers only know the volumes that tasks have used. */
   readonly survey?: Survey | undefined;
+  readonly orders: ImageOrders;
+  readonly successors: Successors;
 }
 
 /** Starts all loops. @returns a disposable that stops them. */
 export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable {
+  const spares = new Spares(options, options.orders);
   const tasks = [
     // First, so that a task's successor finds its claims.
     new ClaimRecorder(options, options.survey),
     new TaskRecall(options),
-    new Orchestrator(options),
+    new Orchestrator(options, { successors: options.successors, spares }),
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine, options.survey),
     new BalanceLabels(options),
@@ -41,6 +46,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
     new KeyManager(options),
     new RootRotation(options),
     new JobClock(options),
+    spares,
   ];
   const loops = new AsyncDisposableStack();
   for (const task of tasks) loops.use(new Loop(options, task)).start();

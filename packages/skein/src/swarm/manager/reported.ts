@@ -49,10 +49,11 @@ export function checkedStatus(status: TaskStatus, now: number): TaskStatus {
   return status;
 }
 
-/** Cuts long texts, and keeps them on one line. */
+/** Cuts a long text, and keeps it on one line. */
+export const checkedLine = (text: string): string => text.slice(0, maxLineLength).replace(/\p{Cc}/gu, ' ');
+
 export function checkedUnfitness({ subject, remedy }: Unfitness): Unfitness {
-  const checked = (text: string): string => text.slice(0, maxLineLength).replace(/\p{Cc}/gu, ' ');
-  return create(UnfitnessSchema, { subject: checked(subject), remedy: checked(remedy) });
+  return create(UnfitnessSchema, { subject: checkedLine(subject), remedy: checkedLine(remedy) });
 }
 
 /** Its texts go into the store, and to the terminal of the user. */

@@ -106,11 +106,24 @@ export interface NewTask {
   readonly nodeId: string;
   /** `held`: prepared (READY), but not started before it is released. */
   readonly start: 'now' | 'held';
+  /** The node that has the image. */
+  readonly preparedNode?: string | undefined;
   readonly now: number;
 }
 
+/** @returns the service as the task's successor gets it. After a refused update, that is with the spec that works. */
+export function templateOf(service: Service, task: Task): Service {
+  const { spec, updateStatus } = service;
+  if (!updateStatus?.isRefused || !spec) return service;
+  return {
+    ...service,
+    spec: { ...spec, task: task.spec, endpoint: task.endpoint?.spec },
+    specVersion: task.specVersion,
+  };
+}
+
 /** @returns a new task with the service's current spec, in state NEW. */
-export function newTask({ cluster, service, slot, nodeId, start, now }: NewTask): Task {
+export function newTask({ cluster, service, slot, nodeId, start, preparedNode, now }: NewTask): Task {
   const spec = clone(ServiceSpecSchema, service.spec ?? create(ServiceSpecSchema));
   const jobIteration = isJob(service) ? { index: service.jobStatus?.jobIteration?.index ?? 0n } : undefined;
   const task = create(TaskSchema, {
@@ -118,6 +131,7 @@ export function newTask({ cluster, service, slot, nodeId, start, now }: NewTask)
     serviceId: service.id,
     slot,
     nodeId,
+    preparedNode,
     jobIteration,
     spec: spec.task ?? create(TaskSpecSchema),
     specVersion: { index: service.specVersion?.index ?? 0n },
@@ -231,3 +245,6 @@ export function explainWait(tx: WriteTransaction, stored: Task, now: number, rea
 
 /** @returns whether the task has been given to a node, and has not ended. */
 export const isOnNode = (task: Task): boolean => isAlive(task) && stateOf(task) >= TaskState.ASSIGNED;
+
+/** @returns whether the task runs and should run, as far as the manager knows. */
+export const isServing = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.RUNNING;

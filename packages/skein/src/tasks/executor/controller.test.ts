@@ -78,13 +78,11 @@ function scene(
   const joined = mock.fn<ControllerContext['joined']>(nothing);
   const controller = new ContainerController(task, partOf<Dependencies>({}), {
     runtime,
-    pulls: new TaskPulls(images),
-    pinned: partOf({}),
+    images: { images, pulls: new TaskPulls(images), pinned: partOf({}), repeats: new RepeatedMessages(silentLogger()) },
     slots: new ExclusiveSlots(runtime, silentLogger()),
     network,
     node: () => ({ id: 'node', description: create(NodeDescriptionSchema, { hostname: 'node1' }) }),
     logger: silentLogger(),
-    repeats: new RepeatedMessages(silentLogger()),
     joined,
   });
   return { controller, sandboxes, created, joined };

@@ -8,7 +8,6 @@ import {
   hasCode,
   ifCode,
   type Logger,
-  type RepeatedMessages,
   retryMs,
   SkeinError,
   type SocketRole,
@@ -19,14 +18,7 @@ import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type PortStatus, PortStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { ContainerNetworkSpec, StartNetwork } from '../../net/sandbox/types.ts';
-import {
-  DeadMount,
-  decodeRegistryAuth,
-  familiarReference,
-  isLoginFor,
-  parseReference,
-  withDefaultTag,
-} from '../../runtime/container/index.ts';
+import { DeadMount } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import {
   type ContainerFacts,
@@ -55,22 +47,24 @@ import { lastingVolumes } from './lasting-volumes.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
-import type { PinnedImages } from './pinned-images.ts';
+import { ImageFetch, type TaskImagesOptions } from './task-images.ts';
 import { checkBindSources, mountSpec, volumeNames, withSocket } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
-import type { TaskPulls } from './task-pulls.ts';
 
 /** How long a new task waits for the host to be in the gossip (moby executor/container/controller.go waits 30 s too). */
 const joinTimeoutMs = 30_000;
 /** A task says that it waits for a mount after this time. */
 const mountNoticeMs = 2_000;
+/** A task says that it waits for its health check after this time. Before it, failed checks are usual. */
+const healthNoticeMs = 5_000;
 /** How often the result of the health check is read. */
 const healthPollMs = 500;
 
 export interface ControllerContext {
   readonly runtime: ContainerRuntime;
-  readonly pulls: TaskPulls;
-  readonly pinned: Pick<PinnedImages, 'provide'>;
+  readonly images: TaskImagesOptions;
+  /** @returns whether the leader has had this image fetched. */
+  readonly isOrdered?: (image: string) => boolean;
   readonly slots: ExclusiveSlots;
   readonly network: Pick<
     ContainerNetwork,
@@ -94,8 +88,6 @@ export interface ControllerContext {
   /** @returns the path of the host's socket for the label skein.socket. */
   readonly socketPath?: ((role: SocketRole) => string) | undefined;
   readonly logger: Logger;
-  /** For what repeats with each task. */
-  readonly repeats: RepeatedMessages;
   /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
   readonly admit?: () => void;
   /** @returns whether connections wait for a task of this service. */
@@ -116,6 +108,7 @@ export class ContainerController implements TaskController {
   #isPublished = false;
   /** Whether this daemon has started the container, connections wait for it, and it could not take one yet. */
   #isAwaited = false;
+  #fetch: ImageFetch | undefined;
   /** Resolves when the container has started, or never will. */
   readonly #started = Promise.withResolvers<void>();
 
@@ -261,6 +254,16 @@ export class ContainerController implements TaskController {
     const evidence = await this.#context.runtime.evidence(this.containerId, about).catch(ifCode('NotFound'));
     if (about === 'health') await this.#stop();
     return new ContainerFailure(withEvidence(words, evidence ? evidenceText(evidence) : ''));
+  }
+
+  async waitsFor(): Promise<string | undefined> {
+    if (this.#fetch) return this.#fetch.progress;
+    const state = this.#exists() ? this.#context.runtime.state(this.containerId) : undefined;
+    if (state?.Health?.Status !== 'starting' || Date.now() - Date.parse(state.StartedAt) < healthNoticeMs)
+      return undefined;
+    const { health } =
+      (await this.#context.runtime.evidence(this.containerId, 'health').catch(ifCode('NotFound'))) ?? {};
+    return health ? `failing ${evidenceText({ health, output: '' })}` : 'no health check has ended yet';
   }
 
   async containerFacts(): Promise<ContainerFacts | undefined> {
@@ -409,40 +412,11 @@ export class ContainerController implements TaskController {
 
   /** @returns the image's ID, unless the spec's name leads to it. */
   async #provideImage(spec: ContainerSpec, signal: AbortSignal): Promise<string | undefined> {
-    if (spec.imagePin) return await this.#context.pinned.provide(spec.image, spec.imagePin, signal);
-    await this.#pull(spec, signal);
-    return undefined;
-  }
-
-  /** Asks the registry unless an ID or a digest names a local image, as dockerd does. Falls back to a local image. */
-  async #pull(spec: ContainerSpec, signal: AbortSignal): Promise<void> {
-    const isLocal = await this.#hasImage(spec.image);
-    if (isLocal && /(^|@)sha256:[0-9a-f]{64}$/.test(spec.image)) return;
-    const stored = decodeRegistryAuth(spec.pullOptions?.registryAuth);
-    // dockerd and earlier releases keep a service's login when its image moves to another registry.
-    const auth = stored && isLoginFor(stored, spec.image) ? stored : undefined;
+    this.#fetch = new ImageFetch(this.#context.images, spec);
     try {
-      // A name without a tag would mean all tags.
-      const image = familiarReference(withDefaultTag(parseReference(spec.image)));
-      await this.#context.pulls.pull(image, auth, signal, isLocal);
-    } catch (error) {
-      signal.throwIfAborted();
-      const withheld = `. The service's login is for ${stored?.serveraddress}, and was not sent: update the service with --with-registry-auth`;
-      const reason = errorText(error) + (auth === stored ? '' : withheld);
-      if (!(await this.#hasImage(spec.image)))
-        throw new SkeinError('NotFound', `No such image: ${spec.image}: ${reason}`, { cause: error });
-      const fields = { image: spec.image, reason };
-      this.#context.repeats.warn(`${spec.image} ${reason}`, fields, 'could not pull image; using the local one');
-    }
-  }
-
-  async #hasImage(image: string): Promise<boolean> {
-    try {
-      await this.#context.runtime.images.find(image);
-      return true;
-    } catch (error) {
-      if (error instanceof SkeinError && error.code === 'NotFound') return false;
-      throw error;
+      return await this.#fetch.run(signal, this.#context.isOrdered?.(spec.image));
+    } finally {
+      this.#fetch = undefined;
     }
   }
 

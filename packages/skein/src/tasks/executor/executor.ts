@@ -30,10 +30,12 @@ import { containerSpecOf } from './container-spec.ts';
 import { ContainerController, type ControllerContext } from './controller.ts';
 import { ExclusiveSlots } from './exclusive-slots.ts';
 import { containerIdOf } from './names.ts';
+import { NodeOrders } from './ordered-images.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
 import type { NodeServiceList } from './service-list.ts';
+import type { TaskImagesOptions } from './task-images.ts';
 import { thisNode } from './task-network.ts';
 import { TaskPulls } from './task-pulls.ts';
 
@@ -82,6 +84,8 @@ export interface ContainerExecutorOptions {
   readonly isManager?: () => boolean;
   readonly socketPath?: ControllerContext['socketPath'];
   readonly fitness?: Fitness;
+  /** @returns whether the disk is too full for spare images. */
+  readonly isDiskLow?: () => Promise<boolean>;
   /** @returns whether the daemon is stopping in order to restart. */
   readonly isRestarting?: () => boolean;
   readonly logger: Logger;
@@ -90,22 +94,22 @@ export interface ContainerExecutorOptions {
 /** Runs this host's tasks as containers. */
 export class ContainerExecutor implements Executor, AsyncDisposable {
   readonly #options: ContainerExecutorOptions;
-  readonly #pulls: TaskPulls;
-  readonly #pinned: PinnedImages;
+  readonly #images: TaskImagesOptions;
   readonly #slots: ExclusiveSlots;
-  readonly #repeats: RepeatedMessages;
+  readonly orderedImages: NodeOrders;
   readonly fitness: Fitness | undefined;
 
   constructor(options: ContainerExecutorOptions) {
     this.#options = options;
     this.fitness = options.fitness;
-    this.#pulls = new TaskPulls(options.runtime.images);
-    this.#pinned = new PinnedImages(
-      options.runtime.images.exchange,
-      options.downloadImage,
-      options.isManager ?? (() => false),
-    );
-    this.#repeats = new RepeatedMessages(options.logger);
+    const { images } = options.runtime;
+    this.#images = {
+      images,
+      pulls: new TaskPulls(images),
+      pinned: new PinnedImages(images.exchange, options.downloadImage, options.isManager ?? (() => false)),
+      repeats: new RepeatedMessages(options.logger),
+    };
+    this.orderedImages = new NodeOrders({ ...options, images: this.#images, exchange: images.exchange });
     this.#slots = new ExclusiveSlots(options.runtime, options.logger);
   }
 
@@ -191,6 +195,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
 
   /** Leaves the cluster's networks. */
   async leave(): Promise<void> {
+    this.orderedImages[Symbol.dispose]();
     await this.#options.cluster.leave();
     await this.#options.policy?.leave();
     this.setServices(undefined, true);
@@ -198,6 +203,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   async [Symbol.asyncDispose](): Promise<void> {
+    this.orderedImages[Symbol.dispose]();
     if (this.isRestarting()) await this.#options.cluster.announceRestart();
     await this.#options.cluster[Symbol.asyncDispose]();
   }
@@ -222,14 +228,13 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     const node = { id: this.#options.nodeId, description: create(NodeDescriptionSchema, this.#identity()) };
     return new ContainerController(task, dependencies, {
       runtime: this.#options.runtime,
-      pulls: this.#pulls,
-      pinned: this.#pinned,
+      images: this.#images,
+      isOrdered: (image) => this.orderedImages.has(image),
       slots: this.#slots,
       network: this.#options.network,
       node: () => node,
       socketPath: this.#options.socketPath,
       logger: this.#options.logger,
-      repeats: this.#repeats,
       admit,
       isAwaited: () => this.#options.serviceList?.isAwaited(task.serviceId) ?? false,
       joined: (signal, options) => this.#options.cluster.joined(signal, options),

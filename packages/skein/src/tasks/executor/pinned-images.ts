@@ -3,6 +3,7 @@ import type { ImagePin } from '../../base/swarmkit/gen/specs_pb.js';
 import { runsOnHost } from '../../runtime/container/index.ts';
 import type { ImageExchange } from '../../runtime/container/types.ts';
 import { prefersOwnBuild } from '../../swarm/spec/index.ts';
+import type { PullSum } from './pull-progress.ts';
 import { TaskPulls } from './task-pulls.ts';
 
 /** Gets an image from the managers. @throws SkeinError that says why none of them gave it. */
@@ -26,7 +27,7 @@ export class PinnedImages {
   }
 
   /** @param name the image as the service names it. @returns the ID of the local image that the task runs. */
-  async provide(name: string, pin: ImagePin, signal: AbortSignal): Promise<string> {
+  async provide(name: string, pin: ImagePin, signal: AbortSignal, began?: (sum: PullSum) => void): Promise<string> {
     const hasPinned = (await this.#images.describe(pin.id)) !== undefined;
     const isManager = this.#isManager();
     // Scaling and a rollback keep the image, although the manager has built the name again.
@@ -44,7 +45,7 @@ export class PinnedImages {
       );
     }
     try {
-      await this.#downloads.pull(pin.id, undefined, signal);
+      await this.#downloads.pull(pin.id, undefined, signal, false, began);
     } catch (error) {
       signal.throwIfAborted();
       throw new SkeinError('NotFound', `could not get image ${name}: ${errorText(error)}`, { cause: error });

@@ -1,5 +1,6 @@
 import { unlessAborted } from '../../base/index.ts';
 import type { Images, RegistryAuth } from '../../runtime/container/types.ts';
+import { PullSum } from './pull-progress.ts';
 
 type PullOptions = Parameters<Images['pull']>[1];
 
@@ -7,6 +8,7 @@ type PullOptions = Parameters<Images['pull']>[1];
 interface SharedPull {
   readonly done: Promise<void>;
   readonly ending: AbortController;
+  readonly sum: PullSum;
   tasks: number;
 }
 
@@ -26,13 +28,21 @@ export class TaskPulls {
   /**
    * Resolves when the image has been pulled. `signal` cancels the pull only if no other task waits for it.
    * @param isHurried the task can fall back on a local image.
+   * @param began gets the pull's progress, which goes on changing.
    * @throws the pull's error, or the signal's reason.
    */
-  async pull(image: string, auth: RegistryAuth | undefined, signal: AbortSignal, isHurried = false): Promise<void> {
+  async pull(
+    image: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+    isHurried = false,
+    began?: (sum: PullSum) => void,
+  ): Promise<void> {
     signal.throwIfAborted();
     const key = JSON.stringify([image, auth, isHurried]);
     const shared = this.#pulls.get(key) ?? this.#start(key, image, { ...(auth && { auth }), isHurried });
     shared.tasks += 1;
+    began?.(shared.sum);
     try {
       await unlessAborted(shared.done, signal);
     } finally {
@@ -43,16 +53,17 @@ export class TaskPulls {
 
   #start(key: string, image: string, options: PullOptions): SharedPull {
     const ending = new AbortController();
-    const done = this.#follow(image, { ...options, signal: ending.signal });
-    const shared: SharedPull = { done, ending, tasks: 0 };
+    const sum = new PullSum();
+    const done = this.#follow(image, { ...options, signal: ending.signal }, sum);
+    const shared: SharedPull = { done, ending, sum, tasks: 0 };
     this.#pulls.set(key, shared);
     // Later tasks start a new pull. The tasks that wait handle the error. There may be none left.
     done.catch(() => undefined).finally(() => this.#end(key, shared));
     return shared;
   }
 
-  async #follow(image: string, options: PullOptions): Promise<void> {
-    for await (const _progress of this.#images.pull(image, options));
+  async #follow(image: string, options: PullOptions, sum: PullSum): Promise<void> {
+    for await (const progress of this.#images.pull(image, options)) sum.add(progress);
   }
 
   #end(key: string, shared: SharedPull): void {

@@ -9,6 +9,7 @@ import type { Message } from "@bufbuild/protobuf";
 import type { EncryptionKey, NodeDescription, PortConfig, TaskStatus, Unfitness, VolumeAssignment, WeightedPeer } from "./types_pb.js";
 import type { Config, DataPath, DataPathChange, DataPathChange_Phase, DataPathEnd, Node, Secret, Task } from "./objects_pb.js";
 import type { Duration } from "@bufbuild/protobuf/wkt";
+import type { ContainerSpec } from "./specs_pb.js";
 
 /**
  * Describes the file dispatcher.proto.
@@ -179,6 +180,13 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
    * @generated from field: bool has_only_assigned = 1003;
    */
   hasOnlyAssigned: boolean;
+
+  /**
+   * Skein's own: one for each of the node's image orders.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.ImageReport images = 1004;
+   */
+  images: ImageReport[];
 };
 
 /**
@@ -186,6 +194,107 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
  * Use `create(HeartbeatRequestSchema)` to create a new message.
  */
 export declare const HeartbeatRequestSchema: GenMessage<HeartbeatRequest>;
+
+/**
+ * The leader tells a node to have an image for which it has no task yet.
+ *
+ * @generated from message docker.swarmkit.v1.ImageOrder
+ */
+export declare type ImageOrder = Message<"docker.swarmkit.v1.ImageOrder"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * Only the image, its pin and the pull options.
+   *
+   * @generated from field: docker.swarmkit.v1.ContainerSpec container = 2;
+   */
+  container?: ContainerSpec | undefined;
+
+  /**
+   * No task waits for it. The node keeps it for a failover, while its disk has room.
+   *
+   * @generated from field: bool is_spare = 3;
+   */
+  isSpare: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ImageOrder.
+ * Use `create(ImageOrderSchema)` to create a new message.
+ */
+export declare const ImageOrderSchema: GenMessage<ImageOrder>;
+
+/**
+ * @generated from message docker.swarmkit.v1.ImageOrders
+ */
+export declare type ImageOrders = Message<"docker.swarmkit.v1.ImageOrders"> & {
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.ImageOrder orders = 1;
+   */
+  orders: ImageOrder[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ImageOrders.
+ * Use `create(ImageOrdersSchema)` to create a new message.
+ */
+export declare const ImageOrdersSchema: GenMessage<ImageOrders>;
+
+/**
+ * @generated from message docker.swarmkit.v1.ImageReport
+ */
+export declare type ImageReport = Message<"docker.swarmkit.v1.ImageReport"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.ImageReport.State state = 2;
+   */
+  state: ImageReport_State;
+
+  /**
+   * The progress, or the cause of the failure.
+   *
+   * @generated from field: string text = 3;
+   */
+  text: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ImageReport.
+ * Use `create(ImageReportSchema)` to create a new message.
+ */
+export declare const ImageReportSchema: GenMessage<ImageReport>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.ImageReport.State
+ */
+export enum ImageReport_State {
+  /**
+   * @generated from enum value: FETCHING = 0;
+   */
+  FETCHING = 0,
+
+  /**
+   * @generated from enum value: READY = 1;
+   */
+  READY = 1,
+
+  /**
+   * @generated from enum value: FAILED = 2;
+   */
+  FAILED = 2,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.ImageReport.State.
+ */
+export declare const ImageReport_StateSchema: GenEnum<ImageReport_State>;
 
 /**
  * A node has finished a phase of a DataPathChange, or has failed in it.
@@ -494,6 +603,13 @@ export declare type AssignmentsMessage = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: docker.swarmkit.v1.ServiceListChange services = 1001;
    */
   services?: ServiceListChange | undefined;
+
+  /**
+   * Skein's own, for nodes with the feature image-orders: all of the node's orders, in a COMPLETE message and after each change.
+   *
+   * @generated from field: docker.swarmkit.v1.ImageOrders images = 1002;
+   */
+  images?: ImageOrders | undefined;
 };
 
 /**

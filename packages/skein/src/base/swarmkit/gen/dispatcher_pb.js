@@ -7,13 +7,14 @@
 import { enumDesc, fileDesc, messageDesc, serviceDesc, tsEnum } from "@bufbuild/protobuf/codegenv2";
 import { file_google_protobuf_duration } from "@bufbuild/protobuf/wkt";
 import { file_objects } from "./objects_pb.js";
+import { file_specs } from "./specs_pb.js";
 import { file_types } from "./types_pb.js";
 
 /**
  * Describes the file dispatcher.proto.
  */
 export const file_dispatcher = /*@__PURE__*/
-  fileDesc("ChBkaXNwYXRjaGVyLnByb3RvEhJkb2NrZXIuc3dhcm1raXQudjEiXgoOU2Vzc2lvblJlcXVlc3QSOAoLZGVzY3JpcHRpb24YASABKAsyIy5kb2NrZXIuc3dhcm1raXQudjEuTm9kZURlc2NyaXB0aW9uEhIKCnNlc3Npb25faWQYAiABKAkipAMKDlNlc3Npb25NZXNzYWdlEhIKCnNlc3Npb25faWQYASABKAkSJgoEbm9kZRgCIAEoCzIYLmRvY2tlci5zd2FybWtpdC52MS5Ob2RlEjIKCG1hbmFnZXJzGAMgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLldlaWdodGVkUGVlchJBChZuZXR3b3JrX2Jvb3RzdHJhcF9rZXlzGAQgAygLMiEuZG9ja2VyLnN3YXJta2l0LnYxLkVuY3J5cHRpb25LZXkSDwoHcm9vdF9jYRgFIAEoDBIvCgZ0dW5uZWwY6AcgAygLMh4uZG9ja2VyLnN3YXJta2l0LnYxLlR1bm5lbE5vZGUSMAoJZGF0YV9wYXRoGOkHIAEoCzIcLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aBI9ChBkYXRhX3BhdGhfY2hhbmdlGOoHIAEoCzIiLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aENoYW5nZRIsCghwYXRpZW5jZRjrByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iVAoKVHVubmVsTm9kZRIPCgdub2RlX2lkGAEgASgJEhIKCnB1YmxpY19rZXkYAiABKAwSDwoHYWRkcmVzcxgDIAEoCRIQCghlbmRwb2ludBgEIAEoCSK+AQoQSGVhcnRiZWF0UmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJEhMKCnJlc3RhcnRpbmcY6AcgASgIEi0KBXVuZml0GOkHIAEoCzIdLmRvY2tlci5zd2FybWtpdC52MS5VbmZpdG5lc3MSNgoJZGF0YV9wYXRoGOoHIAEoCzIiLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aFJlcG9ydBIaChFoYXNfb25seV9hc3NpZ25lZBjrByABKAgikQIKDkRhdGFQYXRoUmVwb3J0EhEKCWNoYW5nZV9pZBgBIAEoCRI3CgVwaGFzZRgCIAEoDjIoLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aENoYW5nZS5QaGFzZRIsCgNlbmQYAyABKAsyHy5kb2NrZXIuc3dhcm1raXQudjEuRGF0YVBhdGhFbmQSDQoFZXJyb3IYBCABKAkSRAoJdW5yZWFjaGVkGAUgAygLMjEuZG9ja2VyLnN3YXJta2l0LnYxLkRhdGFQYXRoUmVwb3J0LlVucmVhY2hlZEVudHJ5GjAKDlVucmVhY2hlZEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEibAoRSGVhcnRiZWF0UmVzcG9uc2USKQoGcGVyaW9kGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiwKCHBhdGllbmNlGOgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLRAQoXVXBkYXRlVGFza1N0YXR1c1JlcXVlc3QSEgoKc2Vzc2lvbl9pZBgBIAEoCRJNCgd1cGRhdGVzGAMgAygLMjwuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVRhc2tTdGF0dXNSZXF1ZXN0LlRhc2tTdGF0dXNVcGRhdGUaUwoQVGFza1N0YXR1c1VwZGF0ZRIPCgd0YXNrX2lkGAEgASgJEi4KBnN0YXR1cxgCIAEoCzIeLmRvY2tlci5zd2FybWtpdC52MS5UYXNrU3RhdHVzIhoKGFVwZGF0ZVRhc2tTdGF0dXNSZXNwb25zZSK5AQoZVXBkYXRlVm9sdW1lU3RhdHVzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJElEKB3VwZGF0ZXMYAiADKAsyQC5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVm9sdW1lU3RhdHVzUmVxdWVzdC5Wb2x1bWVTdGF0dXNVcGRhdGUaNQoSVm9sdW1lU3RhdHVzVXBkYXRlEgoKAmlkGAEgASgJEhMKC3VucHVibGlzaGVkGAIgASgIIhwKGlVwZGF0ZVZvbHVtZVN0YXR1c1Jlc3BvbnNlIiIKDFRhc2tzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJIjcKDFRhc2tzTWVzc2FnZRInCgV0YXNrcxgBIAMoCzIYLmRvY2tlci5zd2FybWtpdC52MS5UYXNrIowBChJBc3NpZ25tZW50c1JlcXVlc3QSEgoKc2Vzc2lvbl9pZBgBIAEoCRIVCgx3YW50c19wb2xpY3kY6AcgASgIEjIKB3ByZXNlbnQY6QcgASgLMiAuZG9ja2VyLnN3YXJta2l0LnYxLlByZXNlbnRUYXNrcxIXCg53YW50c19zZXJ2aWNlcxjqByABKAgiMAoMUHJlc2VudFRhc2tzEgsKA2lkcxgBIAMoCRITCgtpc19yZW1vdmluZxgCIAEoCCLBAgoSQXNzaWdubWVudHNNZXNzYWdlEjkKBHR5cGUYASABKA4yKy5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudHNNZXNzYWdlLlR5cGUSEgoKYXBwbGllc190bxgCIAEoCRISCgpyZXN1bHRzX2luGAMgASgJEjUKB2NoYW5nZXMYBCADKAsyJC5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudENoYW5nZRIwCgZwb2xpY3kY6AcgASgLMh8uZG9ja2VyLnN3YXJta2l0LnYxLlBvbGljeVJ1bGVzEjgKCHNlcnZpY2VzGOkHIAEoCzIlLmRvY2tlci5zd2FybWtpdC52MS5TZXJ2aWNlTGlzdENoYW5nZSIlCgRUeXBlEgwKCENPTVBMRVRFEAASDwoLSU5DUkVNRU5UQUwQASJyChFTZXJ2aWNlTGlzdENoYW5nZRIzCghzZXJ2aWNlcxgBIAMoCzIhLmRvY2tlci5zd2FybWtpdC52MS5MaXN0ZWRTZXJ2aWNlEhMKC3JlbW92ZWRfaWRzGAIgAygJEhMKC2VuZGVkX3Rhc2tzGAMgAygJIo0CCg1MaXN0ZWRTZXJ2aWNlEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSOwoIbmV0d29ya3MYAyADKAsyKS5kb2NrZXIuc3dhcm1raXQudjEuTGlzdGVkU2VydmljZS5OZXR3b3JrEg8KB3dhaXRfbXMYBCABKA0SFAoMZXhwZWN0c190YXNrGAUgASgIGn4KB05ldHdvcmsSCgoCaWQYASABKAkSEwoLdmlydHVhbF9pcHMYAiADKAkSDwoHYWxpYXNlcxgDIAMoCRItCgVwb3J0cxgEIAMoCzIeLmRvY2tlci5zd2FybWtpdC52MS5Qb3J0Q29uZmlnEhIKCmlzX2luZ3Jlc3MYBSABKAgijQEKC1BvbGljeVJ1bGVzEjIKCG5ldHdvcmtzGAEgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLlBvbGljeU9iamVjdBIyCghzZXJ2aWNlcxgCIAMoCzIgLmRvY2tlci5zd2FybWtpdC52MS5Qb2xpY3lPYmplY3QSFgoObm9kZV9hZGRyZXNzZXMYAyADKAkiqgEKDFBvbGljeU9iamVjdBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEjwKBmxhYmVscxgDIAMoCzIsLmRvY2tlci5zd2FybWtpdC52MS5Qb2xpY3lPYmplY3QuTGFiZWxzRW50cnkSEwoLbmV0d29ya19pZHMYBCADKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASK5AQoQQXNzaWdubWVudENoYW5nZRIyCgphc3NpZ25tZW50GAEgASgLMh4uZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnQSRQoGYWN0aW9uGAIgASgOMjUuZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnRDaGFuZ2UuQXNzaWdubWVudEFjdGlvbiIqChBBc3NpZ25tZW50QWN0aW9uEgoKBlVQREFURRAAEgoKBlJFTU9WRRABItIBCgpBc3NpZ25tZW50EigKBHRhc2sYASABKAsyGC5kb2NrZXIuc3dhcm1raXQudjEuVGFza0gAEiwKBnNlY3JldBgCIAEoCzIaLmRvY2tlci5zd2FybWtpdC52MS5TZWNyZXRIABIsCgZjb25maWcYAyABKAsyGi5kb2NrZXIuc3dhcm1raXQudjEuQ29uZmlnSAASNgoGdm9sdW1lGAQgASgLMiQuZG9ja2VyLnN3YXJta2l0LnYxLlZvbHVtZUFzc2lnbm1lbnRIAEIGCgRpdGVtMtQECgpEaXNwYXRjaGVyElMKB1Nlc3Npb24SIi5kb2NrZXIuc3dhcm1raXQudjEuU2Vzc2lvblJlcXVlc3QaIi5kb2NrZXIuc3dhcm1raXQudjEuU2Vzc2lvbk1lc3NhZ2UwARJYCglIZWFydGJlYXQSJC5kb2NrZXIuc3dhcm1raXQudjEuSGVhcnRiZWF0UmVxdWVzdBolLmRvY2tlci5zd2FybWtpdC52MS5IZWFydGJlYXRSZXNwb25zZRJtChBVcGRhdGVUYXNrU3RhdHVzEisuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVRhc2tTdGF0dXNSZXF1ZXN0GiwuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVRhc2tTdGF0dXNSZXNwb25zZRJzChJVcGRhdGVWb2x1bWVTdGF0dXMSLS5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVm9sdW1lU3RhdHVzUmVxdWVzdBouLmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVWb2x1bWVTdGF0dXNSZXNwb25zZRJSCgVUYXNrcxIgLmRvY2tlci5zd2FybWtpdC52MS5UYXNrc1JlcXVlc3QaIC5kb2NrZXIuc3dhcm1raXQudjEuVGFza3NNZXNzYWdlIgOIAgEwARJfCgtBc3NpZ25tZW50cxImLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50c1JlcXVlc3QaJi5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudHNNZXNzYWdlMAFiBnByb3RvMw", [file_google_protobuf_duration, file_objects, file_types]);
+  fileDesc("ChBkaXNwYXRjaGVyLnByb3RvEhJkb2NrZXIuc3dhcm1raXQudjEiXgoOU2Vzc2lvblJlcXVlc3QSOAoLZGVzY3JpcHRpb24YASABKAsyIy5kb2NrZXIuc3dhcm1raXQudjEuTm9kZURlc2NyaXB0aW9uEhIKCnNlc3Npb25faWQYAiABKAkipAMKDlNlc3Npb25NZXNzYWdlEhIKCnNlc3Npb25faWQYASABKAkSJgoEbm9kZRgCIAEoCzIYLmRvY2tlci5zd2FybWtpdC52MS5Ob2RlEjIKCG1hbmFnZXJzGAMgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLldlaWdodGVkUGVlchJBChZuZXR3b3JrX2Jvb3RzdHJhcF9rZXlzGAQgAygLMiEuZG9ja2VyLnN3YXJta2l0LnYxLkVuY3J5cHRpb25LZXkSDwoHcm9vdF9jYRgFIAEoDBIvCgZ0dW5uZWwY6AcgAygLMh4uZG9ja2VyLnN3YXJta2l0LnYxLlR1bm5lbE5vZGUSMAoJZGF0YV9wYXRoGOkHIAEoCzIcLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aBI9ChBkYXRhX3BhdGhfY2hhbmdlGOoHIAEoCzIiLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aENoYW5nZRIsCghwYXRpZW5jZRjrByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iVAoKVHVubmVsTm9kZRIPCgdub2RlX2lkGAEgASgJEhIKCnB1YmxpY19rZXkYAiABKAwSDwoHYWRkcmVzcxgDIAEoCRIQCghlbmRwb2ludBgEIAEoCSLwAQoQSGVhcnRiZWF0UmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJEhMKCnJlc3RhcnRpbmcY6AcgASgIEi0KBXVuZml0GOkHIAEoCzIdLmRvY2tlci5zd2FybWtpdC52MS5VbmZpdG5lc3MSNgoJZGF0YV9wYXRoGOoHIAEoCzIiLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aFJlcG9ydBIaChFoYXNfb25seV9hc3NpZ25lZBjrByABKAgSMAoGaW1hZ2VzGOwHIAMoCzIfLmRvY2tlci5zd2FybWtpdC52MS5JbWFnZVJlcG9ydCJgCgpJbWFnZU9yZGVyEgoKAmlkGAEgASgJEjQKCWNvbnRhaW5lchgCIAEoCzIhLmRvY2tlci5zd2FybWtpdC52MS5Db250YWluZXJTcGVjEhAKCGlzX3NwYXJlGAMgASgIIj0KC0ltYWdlT3JkZXJzEi4KBm9yZGVycxgBIAMoCzIeLmRvY2tlci5zd2FybWtpdC52MS5JbWFnZU9yZGVyIosBCgtJbWFnZVJlcG9ydBIKCgJpZBgBIAEoCRI0CgVzdGF0ZRgCIAEoDjIlLmRvY2tlci5zd2FybWtpdC52MS5JbWFnZVJlcG9ydC5TdGF0ZRIMCgR0ZXh0GAMgASgJIiwKBVN0YXRlEgwKCEZFVENISU5HEAASCQoFUkVBRFkQARIKCgZGQUlMRUQQAiKRAgoORGF0YVBhdGhSZXBvcnQSEQoJY2hhbmdlX2lkGAEgASgJEjcKBXBoYXNlGAIgASgOMiguZG9ja2VyLnN3YXJta2l0LnYxLkRhdGFQYXRoQ2hhbmdlLlBoYXNlEiwKA2VuZBgDIAEoCzIfLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aEVuZBINCgVlcnJvchgEIAEoCRJECgl1bnJlYWNoZWQYBSADKAsyMS5kb2NrZXIuc3dhcm1raXQudjEuRGF0YVBhdGhSZXBvcnQuVW5yZWFjaGVkRW50cnkaMAoOVW5yZWFjaGVkRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJsChFIZWFydGJlYXRSZXNwb25zZRIpCgZwZXJpb2QYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLAoIcGF0aWVuY2UY6AcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uItEBChdVcGRhdGVUYXNrU3RhdHVzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJEk0KB3VwZGF0ZXMYAyADKAsyPC5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVGFza1N0YXR1c1JlcXVlc3QuVGFza1N0YXR1c1VwZGF0ZRpTChBUYXNrU3RhdHVzVXBkYXRlEg8KB3Rhc2tfaWQYASABKAkSLgoGc3RhdHVzGAIgASgLMh4uZG9ja2VyLnN3YXJta2l0LnYxLlRhc2tTdGF0dXMiGgoYVXBkYXRlVGFza1N0YXR1c1Jlc3BvbnNlIrkBChlVcGRhdGVWb2x1bWVTdGF0dXNSZXF1ZXN0EhIKCnNlc3Npb25faWQYASABKAkSUQoHdXBkYXRlcxgCIAMoCzJALmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVWb2x1bWVTdGF0dXNSZXF1ZXN0LlZvbHVtZVN0YXR1c1VwZGF0ZRo1ChJWb2x1bWVTdGF0dXNVcGRhdGUSCgoCaWQYASABKAkSEwoLdW5wdWJsaXNoZWQYAiABKAgiHAoaVXBkYXRlVm9sdW1lU3RhdHVzUmVzcG9uc2UiIgoMVGFza3NSZXF1ZXN0EhIKCnNlc3Npb25faWQYASABKAkiNwoMVGFza3NNZXNzYWdlEicKBXRhc2tzGAEgAygLMhguZG9ja2VyLnN3YXJta2l0LnYxLlRhc2sijAEKEkFzc2lnbm1lbnRzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJEhUKDHdhbnRzX3BvbGljeRjoByABKAgSMgoHcHJlc2VudBjpByABKAsyIC5kb2NrZXIuc3dhcm1raXQudjEuUHJlc2VudFRhc2tzEhcKDndhbnRzX3NlcnZpY2VzGOoHIAEoCCIwCgxQcmVzZW50VGFza3MSCwoDaWRzGAEgAygJEhMKC2lzX3JlbW92aW5nGAIgASgIIvMCChJBc3NpZ25tZW50c01lc3NhZ2USOQoEdHlwZRgBIAEoDjIrLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50c01lc3NhZ2UuVHlwZRISCgphcHBsaWVzX3RvGAIgASgJEhIKCnJlc3VsdHNfaW4YAyABKAkSNQoHY2hhbmdlcxgEIAMoCzIkLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50Q2hhbmdlEjAKBnBvbGljeRjoByABKAsyHy5kb2NrZXIuc3dhcm1raXQudjEuUG9saWN5UnVsZXMSOAoIc2VydmljZXMY6QcgASgLMiUuZG9ja2VyLnN3YXJta2l0LnYxLlNlcnZpY2VMaXN0Q2hhbmdlEjAKBmltYWdlcxjqByABKAsyHy5kb2NrZXIuc3dhcm1raXQudjEuSW1hZ2VPcmRlcnMiJQoEVHlwZRIMCghDT01QTEVURRAAEg8KC0lOQ1JFTUVOVEFMEAEicgoRU2VydmljZUxpc3RDaGFuZ2USMwoIc2VydmljZXMYASADKAsyIS5kb2NrZXIuc3dhcm1raXQudjEuTGlzdGVkU2VydmljZRITCgtyZW1vdmVkX2lkcxgCIAMoCRITCgtlbmRlZF90YXNrcxgDIAMoCSKNAgoNTGlzdGVkU2VydmljZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEjsKCG5ldHdvcmtzGAMgAygLMikuZG9ja2VyLnN3YXJta2l0LnYxLkxpc3RlZFNlcnZpY2UuTmV0d29yaxIPCgd3YWl0X21zGAQgASgNEhQKDGV4cGVjdHNfdGFzaxgFIAEoCBp+CgdOZXR3b3JrEgoKAmlkGAEgASgJEhMKC3ZpcnR1YWxfaXBzGAIgAygJEg8KB2FsaWFzZXMYAyADKAkSLQoFcG9ydHMYBCADKAsyHi5kb2NrZXIuc3dhcm1raXQudjEuUG9ydENvbmZpZxISCgppc19pbmdyZXNzGAUgASgIIo0BCgtQb2xpY3lSdWxlcxIyCghuZXR3b3JrcxgBIAMoCzIgLmRvY2tlci5zd2FybWtpdC52MS5Qb2xpY3lPYmplY3QSMgoIc2VydmljZXMYAiADKAsyIC5kb2NrZXIuc3dhcm1raXQudjEuUG9saWN5T2JqZWN0EhYKDm5vZGVfYWRkcmVzc2VzGAMgAygJIqoBCgxQb2xpY3lPYmplY3QSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRI8CgZsYWJlbHMYAyADKAsyLC5kb2NrZXIuc3dhcm1raXQudjEuUG9saWN5T2JqZWN0LkxhYmVsc0VudHJ5EhMKC25ldHdvcmtfaWRzGAQgAygJGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiuQEKEEFzc2lnbm1lbnRDaGFuZ2USMgoKYXNzaWdubWVudBgBIAEoCzIeLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50EkUKBmFjdGlvbhgCIAEoDjI1LmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50Q2hhbmdlLkFzc2lnbm1lbnRBY3Rpb24iKgoQQXNzaWdubWVudEFjdGlvbhIKCgZVUERBVEUQABIKCgZSRU1PVkUQASLSAQoKQXNzaWdubWVudBIoCgR0YXNrGAEgASgLMhguZG9ja2VyLnN3YXJta2l0LnYxLlRhc2tIABIsCgZzZWNyZXQYAiABKAsyGi5kb2NrZXIuc3dhcm1raXQudjEuU2VjcmV0SAASLAoGY29uZmlnGAMgASgLMhouZG9ja2VyLnN3YXJta2l0LnYxLkNvbmZpZ0gAEjYKBnZvbHVtZRgEIAEoCzIkLmRvY2tlci5zd2FybWtpdC52MS5Wb2x1bWVBc3NpZ25tZW50SABCBgoEaXRlbTLUBAoKRGlzcGF0Y2hlchJTCgdTZXNzaW9uEiIuZG9ja2VyLnN3YXJta2l0LnYxLlNlc3Npb25SZXF1ZXN0GiIuZG9ja2VyLnN3YXJta2l0LnYxLlNlc3Npb25NZXNzYWdlMAESWAoJSGVhcnRiZWF0EiQuZG9ja2VyLnN3YXJta2l0LnYxLkhlYXJ0YmVhdFJlcXVlc3QaJS5kb2NrZXIuc3dhcm1raXQudjEuSGVhcnRiZWF0UmVzcG9uc2USbQoQVXBkYXRlVGFza1N0YXR1cxIrLmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVUYXNrU3RhdHVzUmVxdWVzdBosLmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVUYXNrU3RhdHVzUmVzcG9uc2UScwoSVXBkYXRlVm9sdW1lU3RhdHVzEi0uZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVZvbHVtZVN0YXR1c1JlcXVlc3QaLi5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVm9sdW1lU3RhdHVzUmVzcG9uc2USUgoFVGFza3MSIC5kb2NrZXIuc3dhcm1raXQudjEuVGFza3NSZXF1ZXN0GiAuZG9ja2VyLnN3YXJta2l0LnYxLlRhc2tzTWVzc2FnZSIDiAIBMAESXwoLQXNzaWdubWVudHMSJi5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudHNSZXF1ZXN0GiYuZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnRzTWVzc2FnZTABYgZwcm90bzM", [file_google_protobuf_duration, file_objects, file_specs, file_types]);
 
 /**
  * Describes the message docker.swarmkit.v1.SessionRequest.
@@ -44,101 +45,134 @@ export const HeartbeatRequestSchema = /*@__PURE__*/
   messageDesc(file_dispatcher, 3);
 
 /**
+ * Describes the message docker.swarmkit.v1.ImageOrder.
+ * Use `create(ImageOrderSchema)` to create a new message.
+ */
+export const ImageOrderSchema = /*@__PURE__*/
+  messageDesc(file_dispatcher, 4);
+
+/**
+ * Describes the message docker.swarmkit.v1.ImageOrders.
+ * Use `create(ImageOrdersSchema)` to create a new message.
+ */
+export const ImageOrdersSchema = /*@__PURE__*/
+  messageDesc(file_dispatcher, 5);
+
+/**
+ * Describes the message docker.swarmkit.v1.ImageReport.
+ * Use `create(ImageReportSchema)` to create a new message.
+ */
+export const ImageReportSchema = /*@__PURE__*/
+  messageDesc(file_dispatcher, 6);
+
+/**
+ * Describes the enum docker.swarmkit.v1.ImageReport.State.
+ */
+export const ImageReport_StateSchema = /*@__PURE__*/
+  enumDesc(file_dispatcher, 6, 0);
+
+/**
+ * @generated from enum docker.swarmkit.v1.ImageReport.State
+ */
+export const ImageReport_State = /*@__PURE__*/
+  tsEnum(ImageReport_StateSchema);
+
+/**
  * Describes the message docker.swarmkit.v1.DataPathReport.
  * Use `create(DataPathReportSchema)` to create a new message.
  */
 export const DataPathReportSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 4);
+  messageDesc(file_dispatcher, 7);
 
 /**
  * Describes the message docker.swarmkit.v1.HeartbeatResponse.
  * Use `create(HeartbeatResponseSchema)` to create a new message.
  */
 export const HeartbeatResponseSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 5);
+  messageDesc(file_dispatcher, 8);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateTaskStatusRequest.
  * Use `create(UpdateTaskStatusRequestSchema)` to create a new message.
  */
 export const UpdateTaskStatusRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 6);
+  messageDesc(file_dispatcher, 9);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateTaskStatusRequest.TaskStatusUpdate.
  * Use `create(UpdateTaskStatusRequest_TaskStatusUpdateSchema)` to create a new message.
  */
 export const UpdateTaskStatusRequest_TaskStatusUpdateSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 6, 0);
+  messageDesc(file_dispatcher, 9, 0);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateTaskStatusResponse.
  * Use `create(UpdateTaskStatusResponseSchema)` to create a new message.
  */
 export const UpdateTaskStatusResponseSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 7);
+  messageDesc(file_dispatcher, 10);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateVolumeStatusRequest.
  * Use `create(UpdateVolumeStatusRequestSchema)` to create a new message.
  */
 export const UpdateVolumeStatusRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 8);
+  messageDesc(file_dispatcher, 11);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateVolumeStatusRequest.VolumeStatusUpdate.
  * Use `create(UpdateVolumeStatusRequest_VolumeStatusUpdateSchema)` to create a new message.
  */
 export const UpdateVolumeStatusRequest_VolumeStatusUpdateSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 8, 0);
+  messageDesc(file_dispatcher, 11, 0);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateVolumeStatusResponse.
  * Use `create(UpdateVolumeStatusResponseSchema)` to create a new message.
  */
 export const UpdateVolumeStatusResponseSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 9);
+  messageDesc(file_dispatcher, 12);
 
 /**
  * Describes the message docker.swarmkit.v1.TasksRequest.
  * Use `create(TasksRequestSchema)` to create a new message.
  */
 export const TasksRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 10);
+  messageDesc(file_dispatcher, 13);
 
 /**
  * Describes the message docker.swarmkit.v1.TasksMessage.
  * Use `create(TasksMessageSchema)` to create a new message.
  */
 export const TasksMessageSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 11);
+  messageDesc(file_dispatcher, 14);
 
 /**
  * Describes the message docker.swarmkit.v1.AssignmentsRequest.
  * Use `create(AssignmentsRequestSchema)` to create a new message.
  */
 export const AssignmentsRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 12);
+  messageDesc(file_dispatcher, 15);
 
 /**
  * Describes the message docker.swarmkit.v1.PresentTasks.
  * Use `create(PresentTasksSchema)` to create a new message.
  */
 export const PresentTasksSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 13);
+  messageDesc(file_dispatcher, 16);
 
 /**
  * Describes the message docker.swarmkit.v1.AssignmentsMessage.
  * Use `create(AssignmentsMessageSchema)` to create a new message.
  */
 export const AssignmentsMessageSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 14);
+  messageDesc(file_dispatcher, 17);
 
 /**
  * Describes the enum docker.swarmkit.v1.AssignmentsMessage.Type.
  */
 export const AssignmentsMessage_TypeSchema = /*@__PURE__*/
-  enumDesc(file_dispatcher, 14, 0);
+  enumDesc(file_dispatcher, 17, 0);
 
 /**
  * @generated from enum docker.swarmkit.v1.AssignmentsMessage.Type
@@ -151,48 +185,48 @@ export const AssignmentsMessage_Type = /*@__PURE__*/
  * Use `create(ServiceListChangeSchema)` to create a new message.
  */
 export const ServiceListChangeSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 15);
+  messageDesc(file_dispatcher, 18);
 
 /**
  * Describes the message docker.swarmkit.v1.ListedService.
  * Use `create(ListedServiceSchema)` to create a new message.
  */
 export const ListedServiceSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 16);
+  messageDesc(file_dispatcher, 19);
 
 /**
  * Describes the message docker.swarmkit.v1.ListedService.Network.
  * Use `create(ListedService_NetworkSchema)` to create a new message.
  */
 export const ListedService_NetworkSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 16, 0);
+  messageDesc(file_dispatcher, 19, 0);
 
 /**
  * Describes the message docker.swarmkit.v1.PolicyRules.
  * Use `create(PolicyRulesSchema)` to create a new message.
  */
 export const PolicyRulesSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 17);
+  messageDesc(file_dispatcher, 20);
 
 /**
  * Describes the message docker.swarmkit.v1.PolicyObject.
  * Use `create(PolicyObjectSchema)` to create a new message.
  */
 export const PolicyObjectSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 18);
+  messageDesc(file_dispatcher, 21);
 
 /**
  * Describes the message docker.swarmkit.v1.AssignmentChange.
  * Use `create(AssignmentChangeSchema)` to create a new message.
  */
 export const AssignmentChangeSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 19);
+  messageDesc(file_dispatcher, 22);
 
 /**
  * Describes the enum docker.swarmkit.v1.AssignmentChange.AssignmentAction.
  */
 export const AssignmentChange_AssignmentActionSchema = /*@__PURE__*/
-  enumDesc(file_dispatcher, 19, 0);
+  enumDesc(file_dispatcher, 22, 0);
 
 /**
  * @generated from enum docker.swarmkit.v1.AssignmentChange.AssignmentAction
@@ -205,7 +239,7 @@ export const AssignmentChange_AssignmentAction = /*@__PURE__*/
  * Use `create(AssignmentSchema)` to create a new message.
  */
 export const AssignmentSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 20);
+  messageDesc(file_dispatcher, 23);
 
 /**
  * Workers and managers, each with its node certificate.

@@ -555,6 +555,13 @@ export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
    * @generated from field: repeated docker.swarmkit.v1.ExpectedVolume expected_volumes = 1001;
    */
   expectedVolumes: ExpectedVolume[];
+
+  /**
+   * Skein's own: the node that has fetched the task's image. The scheduler takes it if it can.
+   *
+   * @generated from field: string prepared_node = 1002;
+   */
+  preparedNode: string;
 };
 
 /**

@@ -945,6 +945,13 @@ export declare type UpdateStatus = Message<"docker.swarmkit.v1.UpdateStatus"> & 
    * @generated from field: string message = 4;
    */
   message: string;
+
+  /**
+   * Skein's own: the update is paused because no task of the service's spec could start.
+   *
+   * @generated from field: bool is_refused = 1000;
+   */
+  isRefused: boolean;
 };
 
 /**

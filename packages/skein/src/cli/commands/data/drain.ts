@@ -67,7 +67,7 @@ function unlessMissing(error: unknown): false {
 async function followDrain(context: Context, id: string, name: string): Promise<void> {
   const { client, out, err, signal } = context;
   const followed = new Set<string>();
-  let [waiting, polls, isOver] = ['', 0, false];
+  let [shown, polls, isOver] = ['', 0, false];
   try {
     for (; !isOver; await sleep(pollMs, undefined, { signal })) {
       const { Phase, Message, Moves } = await patiently(context, () => client.get(`/skein/nodes/${id}/drain/progress`));
@@ -78,8 +78,10 @@ async function followDrain(context: Context, id: string, name: string): Promise<
         // The manager keeps only the last moves.
         await followMove(context, move).catch(unlessMissing);
       }
-      [waiting, polls] = [Message, Message === waiting ? polls + 1 : 0];
-      if (waiting !== '' && polls === quietPolls) out.write(`Waiting: ${waiting}\n`);
+      polls = Message === '' || Message === shown ? 0 : polls + 1;
+      if (polls !== quietPolls) continue;
+      [shown, polls] = [Message, 0];
+      out.write(`Waiting: ${shown}\n`);
     }
   } catch (error) {
     if (!isOver)

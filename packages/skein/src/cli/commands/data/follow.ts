@@ -91,6 +91,7 @@ async function untilMoved(context: Context, id: string): Promise<VolumeMove> {
 
 /** @param step of the percentage. Each new text is a line of a log. */
 function describe({ From, To, Phase, Error: error, Bytes, Copied }: VolumeMove, step: number): string {
+  if (error.startsWith('waiting for ')) return error;
   if (error && Copied === 0) return `trying again: ${error}`;
   if (Phase !== 'copying')
     return Phase === 'stopping' ? 'stopping the tasks, and copying the rest' : `switching to ${To}`;

@@ -3,7 +3,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import { withoutOutput } from '../../../base/containers/evidence.ts';
 import type { Service, Task } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { activeNodes, readProgress, stateOf } from '../../../base/engine-client/progress.ts';
+import { activeNodes, awaitedBy, readProgress, stateOf } from '../../../base/engine-client/progress.ts';
 import { isForced, requireSchedule } from '../../../base/engine-client/schedule.ts';
 import { printable } from '../../../base/text/printable.ts';
 import type { Context } from '../../command/command.ts';
@@ -48,6 +48,7 @@ class Watch {
   /** IDs of the failed tasks at the last poll. Undefined before the first one. */
   #failed: Set<Task['ID']> | undefined;
   #lastError = '';
+  #awaited: string | undefined;
 
   constructor(context: Context, name: string, board: ProgressBoard) {
     this.#context = context;
@@ -135,12 +136,22 @@ class Watch {
     if (withFailures) this.#showFailures(tasks);
     const progress = readProgress(service, tasks, activeNodes(nodes));
     this.#board.showProgress(progress, this.#rollback);
+    await this.#showAwaited(service);
     const complete = progress.kind === 'job' && progress.running === progress.wanted;
     if (complete) this.#board.show('', 'job complete');
     return {
       converged: progress.kind === 'service' && progress.wanted !== undefined && progress.running === progress.wanted,
       complete,
     };
+  }
+
+  /** An update says in the status of the old task what it waits for. */
+  async #showAwaited({ ID = '', UpdateStatus }: Service): Promise<void> {
+    if (!['updating', 'rollback_started'].includes(UpdateStatus?.State ?? '')) return;
+    const filters = filterQuery([], { service: [ID], 'desired-state': ['running'] });
+    const awaited = awaitedBy(await this.#context.client.list('/tasks', { query: { filters } }));
+    if (awaited !== this.#awaited) this.#board.show('waiting', awaited ?? 'done');
+    this.#awaited = awaited;
   }
 
   #verify(converged: boolean, monitorMs: number): void {

@@ -25,5 +25,5 @@ export {
 export { checkAddressPools, defaultAddressPools, defaultSubnetSize, withFurtherPools } from './pools.ts';
 export { isIngressPort, publishesThroughIngress } from './ports.ts';
 export { Quarantine } from './quarantine.ts';
-export { attachmentConfigs, virtualIpLabel, wantedVirtualIps } from './services.ts';
+export { attachmentConfigs, isServiceAllocated, virtualIpLabel, wantedVirtualIps } from './services.ts';
 export { vxlanIdsOption } from './vxlan.ts';

@@ -21,6 +21,7 @@ import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { type DataPathChanger, dataPathSettings } from '../data-path/index.ts';
 import { runsSkein } from '../group/requirements.ts';
+import type { ImageOrders } from '../image-orders.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { checkDescription, checkedStatus, checkedUnfitness } from '../reported.ts';
 import { endsRestoreWait, type RestoreWait } from '../restore-wait.ts';
@@ -62,6 +63,7 @@ export interface DispatcherOptions {
   readonly witness?: HostWitness | undefined;
   readonly dataPath?: Pick<DataPathChanger, 'take'> | undefined;
   readonly restoreWait?: RestoreWait | undefined;
+  readonly orders?: ImageOrders | undefined;
 }
 
 /**
@@ -205,7 +207,7 @@ export class Dispatcher {
   }
 
   #heartbeat(
-    { sessionId, restarting, unfit, dataPath, hasOnlyAssigned }: HeartbeatRequest,
+    { sessionId, restarting, unfit, dataPath, hasOnlyAssigned, images }: HeartbeatRequest,
     values: ContextValues,
   ): { period: Duration; patience?: Duration } {
     this.#checkRunning();
@@ -215,6 +217,7 @@ export class Dispatcher {
     if (restarting) this.#statuses.restarting(nodeId);
     else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
     if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
+    this.#options.orders?.take(nodeId, images);
     if (hasOnlyAssigned) this.#options.restoreWait?.cleared(nodeId);
     return { period: durationFromMs(Math.round(dueMs)), ...this.#patience(isPatient) };
   }
@@ -266,11 +269,20 @@ export class Dispatcher {
     const session = this.#sessions.get(nodeId, sessionId);
     using call = this.#assignmentCalls.begin(nodeId);
     const ended = AbortSignal.any([context.signal, session.ended, call.replaced]);
-    const { store, clock, restoreWait } = this.#options;
+    const { store, clock, restoreWait, orders } = this.#options;
     restoreWait?.connected(nodeId, present);
     const assigned = new AssignmentSet((task) => restoreWait?.withholds(task) ?? false);
     const wakeup = new Wakeup();
     const unwatch = this.#assignmentStreams.add(nodeId, { assigned, wakeup });
+    let hasNewOrders = false;
+    const unorder = orders?.onChange(nodeId, () => {
+      hasNewOrders = true;
+      wakeup.notify();
+    });
+    const takeOrders = () => {
+      hasNewOrders = false;
+      return { orders: orders?.of(nodeId) ?? [] };
+    };
     try {
       store.view((transaction) => {
         for (const task of transaction.tasksByNode(nodeId)) assigned.update(task, transaction);
@@ -288,6 +300,7 @@ export class Dispatcher {
         changes,
         policy: sentPolicy,
         services: wantsServices ? changeOf(sentServices) : undefined,
+        images: takeOrders(),
       });
       while (await wakeup.next(ended)) {
         await delay(clock, Math.max(0, sentAt + assignmentBatchMs - clock.elapsed()), ended);
@@ -295,7 +308,8 @@ export class Dispatcher {
         const policy = currentPolicy() === sentPolicy ? undefined : currentPolicy();
         const { current } = this.#services;
         const services = wantsServices && current !== sentServices ? changeOf(current, sentServices) : undefined;
-        if (changes.length === 0 && policy === undefined && services === undefined) continue;
+        const images = hasNewOrders ? takeOrders() : undefined;
+        if (changes.length === 0 && !policy && !services && !images) continue;
         sentServices = current;
         if (changes.some(assignsAttachment) && this.#isDockerd(nodeId)) await delay(clock, attachmentDelayMs, ended);
         sentPolicy = policy ?? sentPolicy;
@@ -308,12 +322,14 @@ export class Dispatcher {
           changes,
           policy,
           services,
+          images,
         });
       }
     } catch (error) {
       if (!ended.aborted) throw error;
     } finally {
       unwatch();
+      unorder?.();
     }
     if (!context.signal.aborted) throw new RpcError('Aborted', 'dispatcher is stopped');
   }

@@ -1,8 +1,10 @@
 import { clone, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { stepWaitIn } from '../../../base/containers/task-waits.ts';
 import type { Clock, Logger, Timer } from '../../../base/index.ts';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
+import { isImageFirst } from '../image-orders.ts';
 import { fewerNodes, newVolume } from '../tasks.ts';
 import { statusBatchMs } from './constants.ts';
 
@@ -63,7 +65,11 @@ export class StatusBatch {
         written.push(taskId);
         const task = transaction.get('task', taskId);
         const status = clone(TaskStatusSchema, reported);
-        status.err ||= remarkOf(task?.status, reported);
+        // Docker's clients show no message. Programs that take any error for a failure keep the defaults of their release.
+        const wait = status.state < TaskState.RUNNING ? stepWaitIn(status.message) : undefined;
+        const isShown =
+          wait !== undefined && isImageFirst(transaction, transaction.get('service', task?.serviceId ?? ''));
+        status.err ||= remarkOf(task?.status, reported) || (isShown ? wait : '');
         if (task === undefined || !isNews(task.status, status)) continue;
         transaction.update('task', {
           ...task,

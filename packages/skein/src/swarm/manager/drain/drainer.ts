@@ -2,10 +2,12 @@ import { delay, errorText } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NotLeader, type WriteTransaction } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
+import type { Successors } from '../successors/index.ts';
 import type { VolumeRequests } from '../types.ts';
 import { movesIn } from '../volumes/claims.ts';
 import { arrivalOf, type Wait } from './arrival.ts';
 import { handOver, tasksToHandOver } from './handover.ts';
+import { awaitedImages } from './images.ts';
 import { Availability, changeDrain, type DrainingNode, giveUpDrain, isDraining, Phase } from './state.ts';
 
 const pollMs = 250;
@@ -15,18 +17,20 @@ const obstacles = { patienceMs: 60_000, pauseMs: 5_000 };
 type Volumes = Pick<VolumeRequests, 'planDrain' | 'startMove' | 'move'>;
 
 /**
- * Carries out the drains in the store: it moves the volumes one after the other, hands over the tasks with `start-first`, and then
+ * Carries out the drains in the store: it has the images fetched, moves the volumes one after the other, hands over the tasks with `start-first`, and then
  * sets the node's availability. Each step follows from the store, so a new leader continues.
  */
 export class Drainer implements Disposable {
   readonly #context: LoopContext;
   readonly #volumes: Volumes;
+  readonly #successors: Successors;
   /** By node ID. BOUNDED by the nodes. */
   readonly #running = new Map<string, { readonly id: string; readonly stop: AbortController }>();
   readonly #unwatch: () => void;
 
-  constructor(context: LoopContext, volumes: Volumes) {
+  constructor(context: LoopContext, volumes: Volumes, successors: Successors) {
     this.#context = context;
+    this.#successors = successors;
     this.#volumes = volumes;
     this.#unwatch = context.store.watch((events) => {
       for (const { table, object } of events) if (table === 'node') this.#follow(object.id);
@@ -92,6 +96,8 @@ export class Drainer implements Disposable {
     const { phase, leaveBehind } = node.drain;
     const wait = phase === Phase.HAND_OVER ? this.#handOver(nodeId, signal) : this.#lastMove(node);
     if (wait !== undefined) return wait;
+    const images = this.#context.store.view((tx) => awaitedImages(tx, nodeId, this.#successors));
+    if (images !== undefined) return images;
     const { Moves, Obstacles } = await this.#volumes.planDrain(nodeId, signal, leaveBehind);
     if (Obstacles.length > 0) throw new Error(Obstacles.join('\n'));
     // Volumes go first: a drained node's tasks would start elsewhere without them.

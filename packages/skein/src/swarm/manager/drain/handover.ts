@@ -8,12 +8,10 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { displaceTasks, isBehind, isUpdating, setUpdateStatus } from '../orchestrator/index.ts';
-import { isUsable, isWanted, setDesiredState, stateOf } from '../tasks.ts';
+import { isServing, isUsable, isWanted, setDesiredState } from '../tasks.ts';
 import { hasData, serviceName } from '../volumes/data.ts';
 import { nameOfSlot } from '../volumes/move-plan.ts';
 import { arrivalOf, startMs, type Wait } from './arrival.ts';
-
-const isServing = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.RUNNING;
 
 /**
  * @returns the node's tasks that should serve until others do, by service. Those of a paused update are left out: replacing them in

@@ -8,6 +8,7 @@ import { dropOutdatedTasks, mayRetry, recordRun } from '../cron/index.ts';
 import { isUnreachable } from '../failover.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
 import { isAlive, isJob } from '../tasks.ts';
+import { HeldTasks, type Preparation } from './held-tasks.ts';
 import { releaseTasks, restartTasks, settleReplacements } from './restart.ts';
 import { Rollouts } from './rollout.ts';
 import { endEarlierIterations, removeTasks, scale } from './scale.ts';
@@ -17,6 +18,7 @@ import { isGlobal } from './slots.ts';
 export class Orchestrator implements LoopTask {
   readonly name = 'orchestrator';
   readonly #context: LoopContext;
+  readonly #preparation: Preparation;
   readonly #rollouts = new Rollouts();
   /** Services to reconcile in the next run. BOUNDED by the services, and by removed ones that still have tasks. */
   readonly #dirty = new Set<string>();
@@ -29,8 +31,9 @@ export class Orchestrator implements LoopTask {
   readonly #due = new Map<string, number>();
   #ranAt = 0;
 
-  constructor(context: LoopContext) {
+  constructor(context: LoopContext, preparation: Preparation) {
     this.#context = context;
+    this.#preparation = preparation;
     context.store.view((tx) => {
       for (const service of tx.list('service')) this.#dirty.add(service.id);
       for (const task of tx.list('task')) if (task.serviceId !== '') this.#dirty.add(task.serviceId);
@@ -87,12 +90,14 @@ export class Orchestrator implements LoopTask {
 
   /** Each step needs the complete result of the one before. @returns when to continue. */
   #settle(tx: WriteTransaction, service: Service, now: number): number | undefined {
+    const held = new HeldTasks(tx, service, now, this.#preparation);
     for (const step of [endEarlierIterations, dropOutdatedTasks, settleReplacements, restartTasks, scale]) {
-      step(tx, service, now);
+      step(tx, service, now, held);
       if (tx.isFull) return now;
     }
     const next = new Earliest();
-    if (!isJob(service)) next.add(this.#rollouts.step(tx, service, now));
+    if (!isJob(service)) next.add(this.#rollouts.step(tx, service, now, held));
+    next.add(held.explain());
     if (mayRetry(tx, service, now)) next.add(releaseTasks(tx, service, now));
     recordRun(tx, service, now);
     return next.time;

@@ -1,5 +1,6 @@
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   RestartPolicy_RestartCondition as Condition,
   UpdateConfig_UpdateOrder as Order,
@@ -22,10 +23,12 @@ import {
   satisfiesPlacement,
   setDesiredState,
   stateOf,
+  templateOf,
 } from '../tasks.ts';
 import { hasData } from '../volumes/data.ts';
 import { isStranded } from '../volumes/plugins.ts';
 import { restartsOf } from './attempts.ts';
+import type { HeldTasks } from './held-tasks.ts';
 import { canReplace, isGlobal, type Slot, slotsOf, wantedTasks } from './slots.ts';
 
 /** swarmkit api/defaults: Service.Task.Restart. */
@@ -42,9 +45,9 @@ const clockToleranceMs = 1_000;
 /**
  * Shuts down every wanted task that has ended or cannot stay on its node, and creates a replacement if the restart
  * policy allows it. The replacement is held back at first. A task on an unreachable node is left alone until it may be
- * replaced, and stays wanted until its replacement has started.
+ * replaced, and stays wanted until its replacement has started. A task on a drained node waits for its successor's image.
  */
-export function restartTasks(tx: WriteTransaction, service: Service, now: number): void {
+export function restartTasks(tx: WriteTransaction, service: Service, now: number, held: HeldTasks): void {
   for (const slot of slotsOf(tx, service).values())
     for (const task of wantedTasks(slot)) {
       if (tx.isFull) return;
@@ -53,6 +56,11 @@ export function restartTasks(tx: WriteTransaction, service: Service, now: number
       if (isAlive(task) && !misplaced && !(isStranded(tx, task) && mayRestart(slot, task, now))) continue;
       if (!isAlive(task) && isHeldBack(tx, service, slot, task, now)) continue;
       if (isCutOff(tx, service, task)) continue;
+      const isDrained = tx.get('node', task.nodeId)?.spec?.availability === NodeSpec_Availability.DRAIN;
+      const moves =
+        isDrained && !isGlobal(service) && mayRestart(slot, task, now) && !hasSuccessor(tx, service, slot, task);
+      const readiness = moves ? held.beforeDrain(task) : undefined;
+      if (readiness && readiness.is !== 'ready') continue;
       if (!isUnreachable(tx, task) || isOutdated(tx, service, task)) setDesiredState(tx, task.id, TaskState.SHUTDOWN);
       if (isGlobal(service) && misplaced) continue;
       const present = slotsOf(tx, service).get(slot.key) ?? slot;
@@ -61,10 +69,11 @@ export function restartTasks(tx: WriteTransaction, service: Service, now: number
         'task',
         newTask({
           cluster: tx.list('cluster')[0],
-          service,
+          service: templateOf(service, task),
           slot: slot.number,
           nodeId: slot.nodeId,
           start: 'held',
+          preparedNode: readiness?.nodeId ?? (misplaced ? held.spareOf(task) : undefined),
           now,
         }),
       );

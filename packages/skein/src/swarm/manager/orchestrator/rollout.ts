@@ -10,11 +10,23 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import { unmetNeed } from '../needs.ts';
-import { createdMs, hasFinished, isAlive, isOutdated, isWanted, newTask, setDesiredState, stateOf } from '../tasks.ts';
+import { type Readiness, successorOf } from '../successors/index.ts';
+import {
+  createdMs,
+  hasFinished,
+  isAlive,
+  isOutdated,
+  isServing,
+  isWanted,
+  newTask,
+  setDesiredState,
+  stateOf,
+} from '../tasks.ts';
+import type { HeldTasks } from './held-tasks.ts';
 import { isCutOff } from './restart.ts';
 import { isOccupied } from './scale.ts';
-import { type Slot, slotsOf, versionOf, wantedTasks } from './slots.ts';
-import { actOnFailure, setUpdateStatus } from './update-status.ts';
+import { isGlobal, type Slot, slotsOf, versionOf, wantedTasks } from './slots.ts';
+import { actOnFailure, refuse, setUpdateStatus } from './update-status.ts';
 
 /** Defaults of Service.Update and Service.Rollback (swarmkit api/defaults). */
 const defaultConfig = create(UpdateConfigSchema, { parallelism: 1n });
@@ -62,7 +74,7 @@ export class Rollouts {
   }
 
   /** Advances a service's update, if there is one. @returns when to continue. */
-  step(tx: WriteTransaction, service: Service, now: number): number | undefined {
+  step(tx: WriteTransaction, service: Service, now: number, held: HeldTasks): number | undefined {
     const state = service.updateStatus?.state ?? State.UNKNOWN;
     this.#halfDone.delete(service.id);
     if (state === State.PAUSED || state === State.ROLLBACK_PAUSED) {
@@ -90,7 +102,7 @@ export class Rollouts {
         service = tx.get('service', service.id) ?? service;
       }
     }
-    return this.#advance(tx, service, progress, slots, outdated, now);
+    return this.#advance(tx, service, progress, slots, outdated, now, held);
   }
 
   #advance(
@@ -100,6 +112,7 @@ export class Rollouts {
     slots: readonly Slot[],
     outdated: readonly Slot[],
     now: number,
+    held: HeldTasks,
   ): number | undefined {
     const config = configOf(service);
     const delayMs = config.delay ? durationMs(config.delay) : 0;
@@ -133,12 +146,29 @@ export class Rollouts {
     }
     const parallelism = config.parallelism === 0n ? Number.POSITIVE_INFINITY : Number(config.parallelism);
     const restarting = countRestarting(slots, outdated, progress);
+    // Docker's client takes a global service for converged when all its new tasks run. It would not wait for a later pull.
+    const ahead = isGlobal(service)
+      ? outdated.flatMap((slot) => wantedTasks(slot).filter((task) => isOutdated(tx, service, task)))
+      : [];
+    const fetches = ahead.map((task) => held.onOwnNode(task));
+    const lacking = fetches.find(({ is }) => is === 'refused') ?? fetches.find(({ is }) => is === 'waiting');
+    let preparing = 0;
     for (const slot of outdated) {
-      if (progress.busy.size + restarting >= parallelism || tx.isFull) break;
+      if (progress.busy.size + preparing + restarting >= parallelism || tx.isFull) break;
       if (progress.busy.has(slot.key)) continue;
       const current = slotsOf(tx, service).get(slot.key);
       if (!current || !needsWork(tx, service, current)) continue;
-      const task = replace(tx, service, current, config, now);
+      const readiness = (progress.made.size === 0 && lacking) || readinessOf(tx, service, current, held);
+      if (readiness.is === 'refused') {
+        refuse(tx, service, readiness.text, config, progress.made.size > 0, now);
+        this.#progress.delete(service.id);
+        return undefined;
+      }
+      if (readiness.is === 'waiting') {
+        preparing++;
+        continue;
+      }
+      const task = replace(tx, service, current, config, readiness.nodeId, now);
       progress.busy.set(slot.key, task.id);
       progress.ahead.delete(slot.key);
       if (!slot.tasks.some(({ id }) => id === task.id)) progress.made.add(task.id);
@@ -290,11 +320,28 @@ function currentTask(tx: WriteTransaction, service: Service, slot: Slot): Task |
   return current.find((task) => stateOf(task) === TaskState.RUNNING) ?? current.at(-1);
 }
 
+/** @returns whether the slot's update may begin. */
+function readinessOf(tx: WriteTransaction, service: Service, slot: Slot, held: HeldTasks): Readiness {
+  const old = currentTask(tx, service, slot) ? undefined : wantedTasks(slot).find(isServing);
+  if (!old) return { is: 'ready' };
+  // A node that lacks a feature must not keep the former settings of a global service, such as a public port.
+  const node = tx.get('node', slot.nodeId);
+  const lacksFeature = node && unmetNeed(tx, successorOf({ tx, service, old, now: 0 }), node);
+  return lacksFeature ? { is: 'ready' } : held.beforeUpdate(old);
+}
+
 /**
  * Starts to update a slot. Stop-first shuts down the old task and holds the new one back until the old one has stopped.
  * Start-first keeps the old one until the new one runs. @returns the task that stays.
  */
-function replace(tx: WriteTransaction, service: Service, slot: Slot, config: UpdateConfig, now: number): Task {
+function replace(
+  tx: WriteTransaction,
+  service: Service,
+  slot: Slot,
+  config: UpdateConfig,
+  preparedNode: string | undefined,
+  now: number,
+): Task {
   const startFirst = config.order === UpdateConfig_UpdateOrder.START_FIRST;
   const existing = currentTask(tx, service, slot);
   if (existing) {
@@ -308,6 +355,7 @@ function replace(tx: WriteTransaction, service: Service, slot: Slot, config: Upd
     slot: slot.number,
     nodeId: slot.nodeId,
     start: startFirst || !hadTask ? 'now' : 'held',
+    preparedNode,
     now,
   });
   tx.create('task', task);

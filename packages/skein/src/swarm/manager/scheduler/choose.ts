@@ -1,6 +1,7 @@
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { spreadValue } from '../../spec/index.ts';
-import { fewerNodes } from '../tasks.ts';
+import { fewerNodes, isOnNode, isWanted } from '../tasks.ts';
 import { addressFilter, type Filter, type FilterContext, filters, fullNetwork } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';
 
@@ -15,11 +16,20 @@ export type Choice = { readonly load: NodeLoad; readonly remark: string } | { re
 
 /**
  * Chooses a node for a task. Among nodes that pass all filters and are spread by the placement preferences, it takes
- * the one with the fewest tasks of the service, then the fewest tasks, then the most free resources.
+ * the one with the fewest tasks of the service, then the fewest tasks, then the most free resources. A node that has
+ * fetched the task's image comes first.
  */
 export function chooseNode(task: Task, candidates: readonly NodeLoad[], context: FilterContext): Choice {
   const refusal = (load: NodeLoad): Filter | undefined => filters.find((each) => !each.passes(task, load, context));
   const isSuitable = (load: NodeLoad): boolean => refusal(load) === undefined;
+  const prepared = task.preparedNode ? candidates.find(({ node }) => node.id === task.preparedNode) : undefined;
+  if (prepared && failuresOn(prepared, task) === 0) {
+    if (isSuitable(prepared)) return { load: prepared, remark: '' };
+    // A held task cannot start before its predecessor has stopped, so it loses no time by waiting for that one's port.
+    const leaving = context.tx.tasksByNode(task.preparedNode).filter((other) => isOnNode(other) && !isWanted(other));
+    if (task.desiredState === TaskState.READY && prepared.without(leaving, () => isSuitable(prepared)))
+      return { reason: explain(new Map([[refusal(prepared), [prepared]]])) };
+  }
   // Filters cost much more than comparisons, so they only run for a node that would be the best so far.
   let best: NodeLoad | undefined;
   for (const load of task.spec?.placement?.preferences.length

@@ -129,6 +129,18 @@ export const filters: readonly Filter[] = [
   fitFilter,
 ];
 
+/** @returns whether the node passes the filters that do not depend on the moment: its session, and free addresses. */
+export function mayEverRun(tx: ReadTransaction, task: Task, load: NodeLoad): boolean {
+  const context = { tx, book: noBook };
+  return filters.every(
+    (each) => each === availableFilter || each === addressFilter || each.passes(task, load, context),
+  );
+}
+
+export function noBook(): never {
+  throw new Error('this question is not about addresses');
+}
+
 /**
  * @returns a network of the task that has no address left for the node's load balancer, without which the node cannot run
  * the task.

@@ -27,11 +27,9 @@ export function obstacleOn(
       (other) =>
         isOnNode(other) && (!isWanted(other) || (other.serviceId === task.serviceId && other.slot === task.slot)),
     );
-  for (const { id } of leaving) load.remove(id);
-  const refusal = filters.find(
-    (filter) => filter !== availableFilter && filter !== fitFilter && !filter.passes(task, load, context),
+  const refusal = load.without(leaving, () =>
+    filters.find((filter) => filter !== availableFilter && filter !== fitFilter && !filter.passes(task, load, context)),
   );
-  for (const other of leaving) load.put(other);
   if (refusal) return { why: `cannot run the task (${refusal.explain(1, node)})`, isBrief: false };
   if (isDown)
     return {

@@ -94,6 +94,15 @@ export class NodeLoad {
     if (failures?.delete(taskId) && failures.size === 0) this.#failures.delete(task.serviceId);
   }
 
+  /** @returns the answer to `question` as if the node did not have these tasks. */
+  without<T>(tasks: readonly Task[], question: () => T): T {
+    const counted = tasks.flatMap(({ id }) => this.#tasks.get(id) ?? []);
+    for (const { id } of counted) this.remove(id);
+    const answer = question();
+    for (const task of counted) this.put(task);
+    return answer;
+  }
+
   #count(task: Task, step: 1 | -1): void {
     if (!isOnNode(task)) return;
     this.#addResources(task.spec?.resources?.reservations, BigInt(-step));

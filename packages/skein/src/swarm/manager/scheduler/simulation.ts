@@ -4,7 +4,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { newTask, setStatus } from '../tasks.ts';
 import type { SlotSpec } from '../volumes/data.ts';
 import { type Choice, chooseNode } from './choose.ts';
-import type { FilterContext } from './filters.ts';
+import { type FilterContext, noBook } from './filters.ts';
 import { NodeLoad } from './node-load.ts';
 import { type DataChoice, DataPlacement, type Questions } from './with-data.ts';
 
@@ -15,11 +15,9 @@ export class Simulation {
   readonly #now: number;
   readonly #placement: DataPlacement;
 
-  constructor(tx: ReadTransaction, now: number) {
-    this.loads = tx.list('node').map((node) => new NodeLoad(tx, node, () => now));
-    const book = (): never => {
-      throw new Error('a simulated task has no networks');
-    };
+  /** @param book only for tasks that have networks. */
+  constructor(tx: ReadTransaction, now: number, nodes = tx.list('node'), book: FilterContext['book'] = noBook) {
+    this.loads = nodes.map((node) => new NodeLoad(tx, node, () => now));
     this.#context = { tx, book };
     this.#now = now;
     this.#placement = new DataPlacement(this.#context, this.loads, now);
@@ -37,8 +35,7 @@ export class Simulation {
   }
 
   /** Places the next task of a slot with its data. The service need not be in the store. */
-  place(slot: SlotSpec, questions: Questions): DataChoice | undefined {
-    const task = this.taskOf(slot);
+  place(slot: SlotSpec, questions: Questions | undefined, task = this.taskOf(slot)): DataChoice | undefined {
     const choice = this.#placement.choose(task, questions, slot);
     if (choice && 'load' in choice) choice.load.put(task);
     return choice;

@@ -10,6 +10,7 @@ import type { Quarantine } from '../allocator/index.ts';
 import { CertificateService, CertificateSigner } from '../ca/index.ts';
 import type { DataPathChanger } from '../data-path/index.ts';
 import { Dispatcher } from '../dispatcher/index.ts';
+import type { ImageOrders } from '../image-orders.ts';
 import { LogBroker } from '../logbroker/index.ts';
 import type { RestoreWait } from '../restore-wait.ts';
 import type { ClusterLogs, HostWitness } from '../types.ts';
@@ -37,6 +38,7 @@ export interface LeaderServicesOptions {
   readonly quarantine?: Quarantine | undefined;
   readonly dataPath?: DataPathChanger | undefined;
   readonly restoreWait?: RestoreWait | undefined;
+  readonly orders?: ImageOrders | undefined;
   /** Without it, this manager accepts no others. */
   readonly managers?: ServiceImpl<typeof Managers> | undefined;
 }

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { clone, create } from '@bufbuild/protobuf';
 import { builtInFeaturePlugins, silentLogger } from '../../../base/index.ts';
+import {
+  type ImageOrder,
+  type ImageReport,
+  ImageReport_State,
+  ImageReportSchema,
+} from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import { type Node, NodeSchema, type Service, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   NetworkSpecSchema,
@@ -14,8 +20,11 @@ import type { NodeVolumes } from '../../rpc/index.ts';
 import { openStore, type Store } from '../../store/index.ts';
 import { type LocalRoute, Quarantine } from '../allocator/index.ts';
 import { createControl } from '../control/index.ts';
+import { clusterDefaults } from '../defaults.ts';
+import { ImageOrders } from '../image-orders.ts';
 import { startManagerLoops } from '../loops.ts';
 import { createClusterObjects } from '../predefined.ts';
+import { Successors } from '../successors/index.ts';
 import { createdMs, isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { Mover } from '../volumes/mover.ts';
@@ -39,6 +48,13 @@ export class TestCluster implements AsyncDisposable {
   /** If set, the loops that `restartLoops` starts ask the nodes about volumes, and carry out moves. */
   nodeVolumes: NodeVolumes | undefined;
   mover: Mover | undefined;
+  orders!: ImageOrders;
+  successors!: Successors;
+  /** A fake agent's report about an image that it was told to fetch. */
+  fetches: (image: string, nodeId: string) => Pick<ImageReport, 'state' | 'text'> = () => ({
+    state: ImageReport_State.READY,
+    text: '',
+  });
   #loops: AsyncDisposable;
   /** While a backup is restored: when the next object was created. */
   #createdMs: number | undefined;
@@ -70,8 +86,11 @@ export class TestCluster implements AsyncDisposable {
     const loops = new AsyncDisposableStack();
     const quarantine = loops.use(new Quarantine(store, clock));
     const survey = nodeVolumes && loops.use(new Survey(context, nodeVolumes));
-    loops.use(startManagerLoops({ ...context, localRoutes, quarantine, survey }));
-    this.mover = survey && loops.use(new Mover(context, nodeVolumes, survey));
+    const orders = loops.use(new ImageOrders(clock));
+    const successors = new Successors(clock, orders, quarantine);
+    [this.orders, this.successors] = [orders, successors];
+    loops.use(startManagerLoops({ ...context, localRoutes, quarantine, survey, orders, successors }));
+    this.mover = survey && loops.use(new Mover(context, nodeVolumes, survey, successors));
     return { control: createControl({ store, logger, localRoutes, quarantine, now: () => clock.date() }), loops };
   }
 
@@ -156,6 +175,11 @@ export class TestCluster implements AsyncDisposable {
 
   /** Reports for the agents of all nodes that are up. */
   #act(): void {
+    for (const { id: nodeId, status } of this.store.view((tx) => tx.list('node'))) {
+      const reportOf = ({ id, container }: ImageOrder) =>
+        create(ImageReportSchema, { id, ...this.fetches(container?.image ?? '', nodeId) });
+      if (status?.state === NodeStatus_State.READY) this.orders.take(nodeId, this.orders.of(nodeId).map(reportOf));
+    }
     for (const task of this.tasks()) {
       const node = this.store.view((tx) => tx.get('node', task.nodeId));
       if (node?.status?.state !== NodeStatus_State.READY || !isAlive(task) || stateOf(task) < TaskState.ASSIGNED)
@@ -269,4 +293,10 @@ export function addressesOf(task: Task): Record<string, string> {
 export function withoutFeatures({ description }: Node): void {
   if (description?.engine)
     description.engine.plugins = description.engine.plugins.filter(({ type }) => type !== 'Skein');
+}
+
+export function adoptDefaultsOf({ store }: TestCluster, release: string): void {
+  store.update((tx) => {
+    for (const cluster of tx.list('cluster')) tx.update('cluster', { ...cluster, ...clusterDefaults(release) });
+  });
 }

@@ -75,7 +75,7 @@ export class MovingCluster extends TestCluster {
   override async restartLoops(): Promise<void> {
     this.#drainer?.[Symbol.dispose]();
     await super.restartLoops();
-    this.#drainer = new Drainer({ ...this.#options, clock: this.clock }, this.volumes);
+    this.#drainer = new Drainer({ ...this.#options, clock: this.clock }, this.volumes, this.successors);
   }
 
   get moves(): readonly VolumeMove[] {

@@ -3,7 +3,7 @@ import type { Task, VolumeClaim, VolumeMove } from '../../../base/swarmkit/gen/o
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isPresent } from '../orchestrator/index.ts';
-import { isOnNode, isWanted, newTask, setDesiredState } from '../tasks.ts';
+import { isOnNode, isWanted, newTask, setDesiredState, templateOf } from '../tasks.ts';
 import { asStale, claimsIn, isCurrent, isPath, Kind, Need, newClaim, State, slotName, writeClaims } from './claims.ts';
 import { mountedBy, slotSpecOf, userOf } from './data.ts';
 
@@ -54,7 +54,8 @@ export function replaceTasks(tx: WriteTransaction, tasks: readonly Task[], now: 
       .tasksByService(serviceId)
       .some((other) => other.slot === slot && isWanted(other) && isPresent(service, other));
     if (hasSuccessor) continue;
-    tx.create('task', newTask({ cluster: tx.list('cluster')[0], service, slot, nodeId: '', start: 'now', now }));
+    const [cluster] = tx.list('cluster');
+    tx.create('task', newTask({ cluster, service: templateOf(service, old), slot, nodeId: '', start: 'now', now }));
   }
 }
 

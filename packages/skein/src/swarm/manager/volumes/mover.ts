@@ -6,6 +6,7 @@ import type { Expected } from '../../spec/index.ts';
 import { NotLeader, type ReadTransaction, type WriteTransaction } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { stopTimeoutMs } from '../orchestrator/index.ts';
+import type { Successors } from '../successors/index.ts';
 import { isWanted } from '../tasks.ts';
 import { hasRun } from './adoption.ts';
 import {
@@ -40,6 +41,7 @@ const leastStopMs = 60_000;
 /** How long a move waits for the runs of jobs, which a stop would cut short. */
 const jobsMs = 60 * 60_000;
 const jobPollMs = 250;
+const imageWait = 'waiting for the image: ';
 const installTimeoutMs = 60_000;
 /** Ended moves that are kept for their commands. */
 const keptMoves = 20;
@@ -61,13 +63,20 @@ export class Mover implements Disposable {
   readonly #context: LoopContext;
   readonly #nodes: Pick<NodeVolumes, 'copy' | 'order'>;
   readonly #tidying: Tidying;
+  readonly #successors: Pick<Successors, 'fetch'>;
   /** By ID. BOUNDED by the moves under way. */
   readonly #running = new Map<string, { readonly stop: AbortController; copied: number }>();
   readonly #unwatch: () => void;
   readonly #closed = new AbortController();
 
-  constructor(context: LoopContext, nodes: Pick<NodeVolumes, 'copy' | 'order'>, survey: Pick<Survey, 'read'>) {
+  constructor(
+    context: LoopContext,
+    nodes: Pick<NodeVolumes, 'copy' | 'order'>,
+    survey: Pick<Survey, 'read'>,
+    successors: Pick<Successors, 'fetch'>,
+  ) {
     this.#context = context;
+    this.#successors = successors;
     this.#nodes = nodes;
     this.#tidying = { ...context, nodes, survey, signal: this.#closed.signal };
     this.#unwatch = context.store.watch((events) => {
@@ -135,6 +144,7 @@ export class Mover implements Disposable {
   async #step(move: VolumeMove, signal: AbortSignal, worked: () => void): Promise<void> {
     const { clock } = this.#context;
     if (move.phase === Phase.COPY) {
+      await this.#untilImagesArrive(move, signal);
       await this.#untilJobsEnd(move, signal);
       for (let round = 1; round <= maximumRounds; round++) {
         const begun = clock.elapsed();
@@ -142,6 +152,8 @@ export class Mover implements Disposable {
         worked();
         if (clock.elapsed() - begun < shortRoundMs) break;
       }
+      // A service may have got another image during the copy.
+      await this.#untilImagesArrive(move, signal);
       this.#change(move.id, (stored, tx) => {
         requireValidSource(tx, stored);
         if (runningJob(tx, move)) return {};
@@ -200,6 +212,29 @@ export class Mover implements Disposable {
   #replaced(tx: ReadTransaction, move: VolumeMove): string[] {
     if (move.phase === Phase.INSTALL) return move.replaced;
     return copiedBy(move).filter((volume) => isStale(claimsIn(tx), volume, move.to));
+  }
+
+  /** @throws SkeinError NotFound if the target cannot get the image of a task that follows the volumes. */
+  async #untilImagesArrive({ id, from, to, volumes }: VolumeMove, signal: AbortSignal): Promise<void> {
+    const { store, clock } = this.#context;
+    for (;;) {
+      const states = store.view((tx) => {
+        if (tx.get('node', to)?.status?.state === NodeStatus_State.DOWN)
+          throw new SkeinError('Unavailable', `${nodeName(tx, to)} is down`);
+        return tasksUsing(tx, from, volumes).flatMap((task) => {
+          const service = tx.get('service', task.serviceId);
+          return service ? this.#successors.fetch(tx, service, task, to) : [];
+        });
+      });
+      const refusal = states.find((each) => each.is === 'refused');
+      if (refusal) throw new SkeinError('NotFound', refusal.text);
+      const wait = states.find((each) => each.is === 'waiting');
+      this.#change(id, ({ error }) => ({
+        error: wait?.text ? imageWait + wait.text : error.startsWith(imageWait) ? '' : error,
+      }));
+      if (!wait) return;
+      await delay(clock, wait.againMs, signal);
+    }
   }
 
   async #untilJobsEnd(move: VolumeMove, signal: AbortSignal): Promise<void> {

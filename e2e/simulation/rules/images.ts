@@ -1,0 +1,36 @@
+/** The leader gives up a running task on a living node only when the node of its successor has the image. */
+import type { Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
+import { isUnderWay, movesIn } from '../../../packages/skein/src/swarm/manager/volumes/claims.ts';
+import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
+import type { Rule, World } from '../world.ts';
+import { givenUpBy, isDown } from './grace.ts';
+
+export function images(world: World): Rule {
+  function judge(tx: ReadTransaction, old: Task, next: Task): void {
+    const move = next.serviceAnnotations?.name === 'db' ? movesIn(tx).find(isUnderWay) : undefined;
+    // A drain also stops a task that no other node can run. Then the task's own host counts.
+    const nodeId = next.preparedNode || move?.to || old.nodeId;
+    const [host, { image }] = [world.hosts.find((each) => each.nodeId === nodeId), containerOf(next.spec)];
+    const name = `${old.serviceAnnotations?.name}.${old.slot}.${old.id}`;
+    if (host)
+      world.judge('images', !host.kernel.images.has(image) && `${name} is given up, and ${host.name} lacks ${image}`);
+  }
+
+  return {
+    committed(events, { control }) {
+      const created = events.flatMap(({ table, action, object }) =>
+        table === 'task' && action === 'create' ? (object as Task) : [],
+      );
+      control.store.view((tx) => {
+        for (const old of events.flatMap((event) => givenUpBy(event) ?? [])) {
+          const node = tx.get('node', old.nodeId);
+          if (old.status?.state !== TaskState.RUNNING || old.jobIteration || !node || isDown(node)) continue;
+          const next = created.find(({ serviceId, slot }) => serviceId === old.serviceId && slot === old.slot);
+          if (next) judge(tx, old, next);
+        }
+      });
+    },
+  };
+}
