@@ -4540,6 +4540,9 @@ components:
         pausedUpdate:
           description: Why its update has stopped halfway.
           type: string
+        isRefused:
+          description: The update is paused because no new task could start.
+          type: boolean
         isUpToDate:
           description: All its tasks have the spec of that update.
           type: boolean
