@@ -73,7 +73,7 @@ export class Spares implements LoopTask {
 
   /** @returns the node that should have the task's spare image. A new leader names the same one as the last. */
   nodeOf(tx: ReadTransaction, service: Service, task: Task): string | undefined {
-    if (!isSingle(tx, service)) return undefined;
+    if (!isSingle(tx, service) || !everFailsOver(tx, service, task)) return undefined;
     const kept = this.#spares.get(service.id)?.kept?.nodeId;
     return kept !== undefined && kept !== task.nodeId ? kept : this.#choose(tx, templateOf(service, task), task);
   }
