@@ -154,6 +154,8 @@ export const goals: readonly Goal[] = [
   ...['pull', 'pull.slow', 'load', 'cp.in', 'cp.out', 'exec.in', 'exec.out', 'exec', 'log.read'].map((step) =>
     goal(`time of ${step}, Skein ÷ dockerd`, overDocker(`everyday.${step}`), '≤', 1, ''),
   ),
+  goal('bytes from the registry ÷ image, five nodes at once', figure('pulls.together'), '≤', 1.2, ''),
+  goal('bytes from the registry ÷ image, five nodes in turn', figure('pulls.apart'), '≤', 1.2, ''),
   goal('slowest answer of the API during transfers', figure('everyday.answer'), '≤', 100, 'ms'),
   goal('DNS queries per second of one CPU', figure('dns.core'), '≥', 25_000, '1/s'),
   goal('DNS latency, p99', figure('dns.p99'), '≤', 2, 'ms'),

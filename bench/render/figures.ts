@@ -4,6 +4,7 @@ import type { Figure, Origin, Run } from '../results.ts';
 import { everyday } from '../sections/everyday.ts';
 import { sections } from '../sections/index.ts';
 import { ordinary } from '../sections/ordinary.ts';
+import { pulls } from '../sections/pulls.ts';
 import { layOut, measureTable, ratioText, resultTable } from './tables.ts';
 
 const published: readonly Contestant[] = ['skein', 'dockerd', 'bare'];
@@ -78,6 +79,9 @@ export function figures(run: Run, picture: string): string {
     measureTable(run, 'markdown', engineRows, published),
     ...(ordinary.name in run.sections
       ? ['## An ordinary service', measureTable(run, 'markdown', Object.keys(ordinary.measures), published)]
+      : []),
+    ...(pulls.name in run.sections
+      ? ['## One image on five nodes', measureTable(run, 'markdown', Object.keys(pulls.measures), published)]
       : []),
     '## Everyday commands',
     measureTable(run, 'markdown', Object.keys(everyday.measures), ['skein', 'dockerd', 'dockerd-28']),

@@ -12,6 +12,7 @@ import { managers } from './managers.ts';
 import { many } from './many.ts';
 import { ordinary } from './ordinary.ts';
 import { policy } from './policy.ts';
+import { pulls } from './pulls.ts';
 import { scale } from './scale.ts';
 import { start } from './start.ts';
 import { traffic } from './traffic.ts';
@@ -29,6 +30,7 @@ export const sections: readonly Section[] = [
   many,
   vip,
   ordinary,
+  pulls,
   managers,
   cluster,
   doctor,

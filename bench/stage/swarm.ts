@@ -12,7 +12,7 @@ import { defaultSegment, limitSegments } from './links.ts';
 
 const managerAddress = '172.31.1.5';
 const api = '/v1.41';
-const image = 'ubuntu:latest';
+const defaultImage = 'ubuntu:latest';
 /** A shell that ends on the stop signal. As process 1, `sleep` alone would ignore it. */
 const sleeper = ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'];
 /** Number of engines that start or join at a time. */
@@ -24,6 +24,7 @@ const warmUpMs = defaultWaitMs + 2000;
 /** The options of a service that the benchmark needs. */
 export interface ServiceWish {
   readonly name: string;
+  readonly image?: string;
   /** undefined means one task on each node. */
   readonly replicas?: number;
   /** By default, it only waits for the stop signal. */
@@ -142,6 +143,7 @@ export class Swarm implements AsyncDisposable {
 
   async createService({
     name,
+    image = defaultImage,
     replicas,
     command = sleeper,
     network,
@@ -184,7 +186,7 @@ export class Swarm implements AsyncDisposable {
   async startContainer(made: AsyncDisposableStack, host: string, port: number, targetPort: number): Promise<Member> {
     const target = `${targetPort}/tcp`;
     const HostConfig = { PortBindings: { [target]: [{ HostPort: String(port) }] } };
-    const wish = { Image: image, Cmd: sleeper, ExposedPorts: { [target]: {} }, HostConfig };
+    const wish = { Image: defaultImage, Cmd: sleeper, ExposedPorts: { [target]: {} }, HostConfig };
     const { Id } = await this.call<{ Id: string }>(host, 'POST', '/containers/create', wish);
     made.defer(() => this.call(host, 'DELETE', `/containers/${Id}?force=true`));
     await this.call(host, 'POST', `/containers/${Id}/start`);

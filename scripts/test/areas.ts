@@ -61,7 +61,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources:
       skein(`runtime/build/ runtime/buildkit/ runtime/images/ runtime/registry/ tasks/image-sharing/ tasks/disk-cleaner.ts
       api/routes/build api/routes/images.ts cli/commands/build.ts cli/commands/image.ts cli/commands/login.ts`),
-    tests: words(`core/classic-builder core/compose-project core/laptop dockerd/clients dockerd/image-requests
+    tests: words(`core/classic-builder core/compose-project core/laptop core/shared-pulls dockerd/clients dockerd/image-requests
       dockerd/migration-objects failures/disk failures/tasks upgrade/from- vm/kernel vm/power-install vm/tutorial`),
   },
   tasks: {

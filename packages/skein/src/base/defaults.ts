@@ -92,6 +92,12 @@ const table = [
     change: 'A task stops only when a node has the image of its successor, and a single replica gets a spare image',
     risk: "An update that no node can run fails at once, and one more node gets a single replica's image and registry login",
   },
+  {
+    name: 'shared-pulls',
+    release: '0.5.0',
+    scope: 'swarm',
+    change: "One node pulls a service's image from the registry, and the others get it from that node",
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

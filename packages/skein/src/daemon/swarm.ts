@@ -11,11 +11,11 @@ import { DiskSurvey, HostWatch } from '../observe/index.ts';
 import { type ContainerRuntime, defaultCgroupParent, unifiedCgroup } from '../runtime/container/index.ts';
 import { managerRole } from '../swarm/identity/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
-import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
+import { type HostExecutorFactory, openSwarmNode, type SwarmNode } from '../swarm/node/index.ts';
 import { NodeVolumes } from '../swarm/rpc/index.ts';
 import { serveExecs, TaskExecs } from '../tasks/exec/index.ts';
 import { Attachments, ContainerExecutor, parseGenericResource } from '../tasks/executor/index.ts';
-import { ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
+import { ClusterPulls, ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
@@ -83,6 +83,8 @@ export async function openSwarm(
   diagnosis.followPolicy(() => policyFacts(networking, verdicts));
   const sharing = { queries, images: runtime.images.exchange };
   const downloads = new ImageDownloads({ ...sharing, managers: () => diagnosis.otherManagers(), logger });
+  let opened: SwarmNode | undefined;
+  const pulls = new ClusterPulls({ queries, swarm: () => opened, images: runtime.images, logger });
   const nodeVolumes = new NodeVolumes(queries);
   // Before the swarm opens: its manager asks this host at once.
   serveVolumes({ queries, runtime, mayOrder: (caller) => diagnosis.mayOrder(caller), logger: log('volumes') });
@@ -129,6 +131,7 @@ export async function openSwarm(
       genericResources,
       runtime,
       downloadImage: (image, signal) => downloads.download(image, signal),
+      pulls,
       isManager: manages,
       socketPath: (role) => serviceSocketPath(daemon.paths.execRoot, role),
       network,
@@ -166,6 +169,7 @@ export async function openSwarm(
       requireWireguard: (port) => overlay.requireWireguard(port || defaultDataPathPort),
     }),
   );
+  opened = swarm;
   diagnosis.follow(swarm);
   serveImages({ ...sharing, swarm });
   serveExecs({ queries, execs: runtime.execs, mayOrder: (caller) => diagnosis.mayOrder(caller), logger });

@@ -326,6 +326,7 @@ export const skeinLabels = {
   lastUse: internal('skein.last-use', ['containerd'], 'When the image was last used'),
   migrated: internal('skein.migrated', ['containerd'], 'A migration brought the tag along, so its time means nothing'),
   parent: internal('skein.parent', ['containerd'], 'The image of the container that was committed'),
+  pulledWith: internal('skein.pulled-with', ['containerd'], 'A hash of the login with which a task pulled the image'),
 } as const satisfies Record<string, Label>;
 
 export const allLabels: readonly Label[] = Object.values(skeinLabels);

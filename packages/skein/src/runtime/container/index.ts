@@ -26,6 +26,7 @@ export {
   familiarName,
   familiarReference,
   parseReference,
+  repositoryName,
   withDefaultTag,
 } from '../registry/references.ts';
 export type { RegistrySettings } from '../registry/settings.ts';

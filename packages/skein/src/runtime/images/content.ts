@@ -60,6 +60,12 @@ export async function hasBlob(containerd: Containerd, digest: string): Promise<b
   return (await unlessNotFound(containerd.content.info({ digest }))) !== undefined;
 }
 
+/** Adds a blob to the lease, which prevents its removal. @returns whether the content store has it already. */
+export async function keepBlob(containerd: Containerd, lease: Lease, digest: string): Promise<boolean> {
+  await containerd.leases.addResource({ id: lease.id, resource: { id: digest, type: 'content' } });
+  return await hasBlob(containerd, digest);
+}
+
 /** @returns a document from the content store. @throws SkeinError if it is too large. */
 export async function readDocument(containerd: Containerd, digest: string): Promise<Buffer> {
   const chunks: Uint8Array[] = [];

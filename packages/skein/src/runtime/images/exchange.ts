@@ -6,19 +6,22 @@ import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../containerd/gen/images_pb.js';
 import { digestOf, maximumDocumentBytes, parseImageConfig } from '../registry/manifest.ts';
 import { fullReference, parseReference, repositoryName } from '../registry/references.ts';
-import { hasBlob, openLease, readBlob, readDocument, writeBlob } from './content.ts';
+import { keepBlob, openLease, readBlob, readDocument, writeBlob } from './content.ts';
 import { findLayer, keepLayer, type LayerArchive } from './layers.ts';
 import { platformText } from './platform.ts';
 import { portableImage } from './portable.ts';
 import { migratedLabel, recordImageId, storeImage } from './record.ts';
-import type { ImageExchange, ImageFacts, ImageOffer } from './types.ts';
+import type { SharedPulls } from './shared-pulls.ts';
+import type { BlobSource, ImageExchange, ImageFacts, ImageOffer, PulledImage } from './types.ts';
 
 const trailingDigest = /(?:^|^sha256:|@sha256:)([0-9a-f]{64})$/;
 
 export class ContainerdImageExchange implements ImageExchange {
   readonly #containerd: Containerd;
+  readonly #pulls: SharedPulls;
 
-  constructor(containerd: Containerd) {
+  constructor(containerd: Containerd, pulls: SharedPulls) {
+    this.#pulls = pulls;
     this.#containerd = containerd;
   }
 
@@ -56,6 +59,10 @@ export class ContainerdImageExchange implements ImageExchange {
     };
   }
 
+  offerPulled(image: PulledImage, signal: AbortSignal): Promise<BlobSource> {
+    return this.#pulls.offer(image, signal);
+  }
+
   async receive(id: string, offer: ImageOffer, signal: AbortSignal, downloaded: () => void): Promise<number> {
     const containerd = this.#containerd;
     const configBytes = await verifiedConfig(id, offer);
@@ -70,8 +77,7 @@ export class ContainerdImageExchange implements ImageExchange {
       if (digest === undefined && blob !== undefined) {
         ({ digest } = blob);
         // The blob is there, but not unpacked yet, if the image has it twice or an earlier attempt broke.
-        await containerd.leases.addResource({ id: lease.id, resource: { id: digest, type: 'content' } });
-        if (!(await hasBlob(containerd, digest)))
+        if (!(await keepBlob(containerd, lease, digest)))
           received += (await writeBlob(containerd, lease, blob, offer.read(blob), signal)).size;
       }
       const archive = await findLayer(containerd, diffId, digest);

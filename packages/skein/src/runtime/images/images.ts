@@ -26,15 +26,17 @@ import { historyOf, inspectOf, summaryOf, usageOf } from './documents.ts';
 import { ContainerdImageExchange } from './exchange.ts';
 import { matchesFilters, withReferences } from './filters.ts';
 import { importImage } from './import.ts';
+import { LayerTurns } from './layer-turns.ts';
 import { loadImages } from './load.ts';
 import { openMirror } from './mirror.ts';
 import { isIdAsName, requireUnambiguous } from './names.ts';
 import { isPlatform, type Platform, parsePlatform, platformText, suitsPlatform } from './platform.ts';
 import { type PortableImage, portableImage } from './portable.ts';
-import { pullImage } from './pull.ts';
+import { type PullHost, pullImage } from './pull.ts';
 import { pushImage } from './push.ts';
 import { lastTagLabel, migratedLabel, parentLabel, putRecord, recordImageId } from './record.ts';
 import { saveImages } from './save.ts';
+import { SharedPulls } from './shared-pulls.ts';
 import { chainSizes } from './sizes.ts';
 import { SpareImageStore } from './spare.ts';
 import type { StoredImage } from './stored-image.ts';
@@ -50,6 +52,7 @@ export class ImageStore implements Images {
   readonly spare: SpareImageStore;
   readonly #buildStores: BuildStores;
   readonly #containerd: Containerd;
+  readonly #pulls: PullHost;
   readonly #events: EventBus;
   readonly #usersOf: ImageUsers;
   readonly #registries: () => RegistrySettings;
@@ -57,7 +60,8 @@ export class ImageStore implements Images {
   #recent: { readonly id: string; readonly config: ImageConfig; readonly topLayer: string } | undefined;
 
   constructor(containerd: Containerd, events: EventBus, usersOf: ImageUsers, registries: () => RegistrySettings) {
-    this.exchange = new ContainerdImageExchange(containerd);
+    this.#pulls = { containerd, turns: new LayerTurns(), shared: new SharedPulls(containerd) };
+    this.exchange = new ContainerdImageExchange(containerd, this.#pulls.shared);
     this.spare = new SpareImageStore({
       containerd,
       registries,
@@ -339,7 +343,7 @@ export class ImageStore implements Images {
     const isWhole = reference.tag === undefined && reference.digest === undefined;
     const tags = isWhole ? await allTags(reference, { ...options, registries }) : [];
     for (const each of isWhole ? tags.map((tag) => ({ ...reference, tag })) : [reference]) {
-      yield* pullImage(this.#containerd, each, { ...options, ...wanted, registries });
+      yield* pullImage(this.#pulls, each, { ...options, ...wanted, registries });
       await this.#publish('pull', familiarReference(each), familiarName(each));
     }
   }

@@ -1,5 +1,6 @@
 /** `docker pull`: gets the manifest for this platform, then config and layers. Each layer is unpacked while later ones arrive. */
 import { EventEmitter, on } from 'node:events';
+import { buffer } from 'node:stream/consumers';
 import { invalid, SkeinError, shortId } from '../../base/index.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import { unlessAborted } from '../../base/time/clock.ts';
@@ -12,6 +13,8 @@ import {
   digestOf,
   hostPlatform,
   isIndex,
+  manifestType,
+  maximumDocumentBytes,
   parseImageConfig,
   parseIndex,
   parseManifest,
@@ -25,17 +28,26 @@ import {
 } from '../registry/references.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import type { RegistryAuth } from '../registry/types.ts';
-import { hasBlob, keepSnapshot, type Lease, openLease, writeBlob } from './content.ts';
+import { keepSnapshot, type Lease, openLease, writeDocument } from './content.ts';
 import { findCurrent, type ImageDocuments } from './current.ts';
+import { fetchLayer } from './fetch-layer.ts';
+import type { LayerTurns } from './layer-turns.ts';
 import { findLayer, keepLayer } from './layers.ts';
 import { acceptedPlatforms, type Platform, platformText, selectPlatform } from './platform.ts';
 import { lastTagLabel, putRecord, storeImage } from './record.ts';
-import type { PullProgress } from './types.ts';
-
-/** Interval between the progress lines of a layer, in milliseconds. */
-const progressIntervalMs = 100;
+import { FollowedPull, loginLabel, type SharedPulls } from './shared-pulls.ts';
+import type { BlobSource, PullPeers, PullProgress } from './types.ts';
 
 type Report = (progress: PullProgress) => void;
+
+type DocumentSource = Pick<RepositoryClient, 'manifest' | 'document'>;
+
+/** The state that the pulls of this host have in common. */
+export interface PullHost {
+  readonly containerd: Containerd;
+  readonly turns: LayerTurns;
+  readonly shared: SharedPulls;
+}
 
 interface PullOptions {
   readonly registries: RegistrySettings;
@@ -44,6 +56,7 @@ interface PullOptions {
   /** Default: this machine's. */
   readonly platform?: Platform;
   readonly isHurried?: boolean;
+  readonly peers?: PullPeers;
 }
 
 interface RunningPull extends PullOptions {
@@ -54,7 +67,7 @@ interface RunningPull extends PullOptions {
 
 /** @yields Docker's progress lines. @throws SkeinError in Docker's words. */
 export async function* pullImage(
-  containerd: Containerd,
+  host: PullHost,
   reference: Reference,
   options: PullOptions,
 ): AsyncGenerator<PullProgress> {
@@ -64,7 +77,7 @@ export async function* pullImage(
   const left = new AbortController();
   const signal = AbortSignal.any([left.signal, ...(options.signal ? [options.signal] : [])]);
   const end = (reason?: unknown): void => left.abort(reason);
-  const work = pull(containerd, reference, { ...options, signal, end }, (line) => progress.emit('line', line));
+  const work = pull(host, reference, { ...options, signal, end }, (line) => progress.emit('line', line));
   const ended = Promise.allSettled([work]).then(() => progress.emit('end'));
   try {
     for await (const [line] of lines) yield line as PullProgress;
@@ -75,13 +88,28 @@ export async function* pullImage(
   }
 }
 
-async function pull(containerd: Containerd, reference: Reference, options: RunningPull, report: Report): Promise<void> {
+async function pull(host: PullHost, reference: Reference, options: RunningPull, report: Report): Promise<void> {
+  const { containerd } = host;
+  const { peers, platform, signal } = options;
   await using client = new RepositoryClient(reference, options);
   const wanted = reference.digest ?? reference.tag ?? 'latest';
   const repository = repositoryName(reference);
-  const { topDigest, chosen, configBytes } =
-    (await findCurrent(containerd, client, reference, options.platform)) ??
-    (await fetchDocuments(client, reference, options.platform));
+  using published = new DisposableStack();
+  const followed = new FollowedPull();
+  const publish = (digest: string): string => {
+    const name = `${repository}@${digest}`;
+    if (peers) published.use(host.shared.publish(followed, { name, login: peers.login }));
+    return name;
+  };
+  // Only the registry knows what a tag means now.
+  const known = reference.digest && publish(reference.digest);
+  const fromPeer = (source: BlobSource) => fetchDocuments(documentsOf(source), reference, platform);
+  const documents =
+    (known ? await peers?.attempt(known, fromPeer) : undefined) ??
+    (await findCurrent(containerd, client, reference, platform)) ??
+    (await fetchDocuments(client, reference, platform));
+  const { topDigest, chosen, configBytes } = documents;
+  const name = known || publish(topDigest);
   report({
     status: `Pulling from ${reference.domain === 'docker.io' ? reference.path : familiarName(reference)}`,
     id: wanted,
@@ -94,9 +122,9 @@ async function pull(containerd: Containerd, reference: Reference, options: Runni
   }
   const diffIds = config.rootfs.diff_ids;
   const missing = await missingLayers(containerd, lease, manifest.layers, diffIds, report);
-  await using downloads = startDownloads(missing, options, (layer) =>
-    fetchLayer(containerd, client, lease, layer, report, options.signal),
-  );
+  const context = { ...host, client, lease, name, peers, followed, report, signal };
+  await using downloads = startDownloads(missing, options, (layer) => fetchLayer(context, layer));
+  followed.contents.resolve({ documents, arrival: downloads.arrival });
   const before = await imageIdOf(containerd, fullReference(reference));
   const missingAt = (position: number) => missing.find((layer) => layer === manifest.layers[position]);
   const { id, target } = await storeImage(
@@ -107,7 +135,7 @@ async function pull(containerd: Containerd, reference: Reference, options: Runni
       arrival: async (position) => {
         const layer = missingAt(position);
         if (layer === undefined) return undefined;
-        await downloads.arrival(layer);
+        await downloads.arrival(layer.digest);
         report({ status: 'Extracting', id: shortId(layer.digest) });
         // As in dockerd, the contents tell the compression. Some tools write the wrong media type.
         return await findLayer(containerd, diffIds[position] ?? '', layer.digest);
@@ -116,14 +144,14 @@ async function pull(containerd: Containerd, reference: Reference, options: Runni
         const layer = missingAt(position);
         if (layer) report({ status: 'Pull complete', id: shortId(layer.digest) });
       },
-      signal: options.signal,
+      signal,
     },
   ).catch((error: unknown) => {
-    options.signal.throwIfAborted(); // A failed download also interrupts the unpacking.
+    signal.throwIfAborted(); // A failed download also interrupts the unpacking.
     throw error;
   });
   // A tag without its digest would pass for a local build.
-  await putRecord(containerd, `${repository}@${topDigest}`, id, target);
+  await putRecord(containerd, name, id, target, peers && (await keepForPeers(containerd, lease, documents, peers)));
   if (reference.digest === undefined) await putRecord(containerd, fullReference(reference), id, target);
   if (reference.digest === undefined) await putRecord(containerd, id, id, target, { [lastTagLabel]: nowText() });
   report({ status: `Digest: ${topDigest}` });
@@ -131,8 +159,34 @@ async function pull(containerd: Containerd, reference: Reference, options: Runni
   report({ status: `Status: ${outcome} ${familiarReference(reference)}` });
 }
 
+/** Stores the index, with which other hosts verify the manifest. @returns the labels of the repository digest's record. */
+async function keepForPeers(
+  containerd: Containerd,
+  lease: Lease,
+  { topDigest, index }: ImageDocuments,
+  { login }: PullPeers,
+): Promise<Record<string, string>> {
+  if (index) await writeDocument(containerd, lease, topDigest, index, {});
+  return { [loginLabel]: login, ...(index && { 'containerd.io/gc.ref.content.index': topDigest }) };
+}
+
+function documentsOf(source: BlobSource): DocumentSource {
+  const document = async ({ digest }: { digest: string }): Promise<Buffer> => {
+    const size = await source.wait(digest, () => {});
+    if (size === undefined || size > maximumDocumentBytes) throw invalid(`${digest} is missing or too large`);
+    const bytes = await buffer(source.read({ digest, size }));
+    if (digestOf(bytes) !== digest) throw invalid(`verification failed for digest ${digest}`);
+    return bytes;
+  };
+  const manifest = async (digest: string) => {
+    const bytes = await document({ digest });
+    return { mediaType: manifestType(bytes, ''), bytes };
+  };
+  return { document, manifest };
+}
+
 export async function fetchDocuments(
-  client: RepositoryClient,
+  client: DocumentSource,
   reference: Reference,
   platform: Platform | undefined,
 ): Promise<ImageDocuments> {
@@ -141,8 +195,9 @@ export async function fetchDocuments(
   if (reference.digest !== undefined && reference.digest !== topDigest) {
     throw invalid(`manifest verification failed for digest ${reference.digest}`);
   }
-  const chosen = isIndex(top.mediaType) ? await platformManifest(client, reference, top.bytes, platform) : top;
-  return { topDigest, chosen, configBytes: await client.document(parseManifest(chosen.bytes).config) };
+  const index = isIndex(top.mediaType) ? top.bytes : undefined;
+  const chosen = index ? await platformManifest(client, reference, index, platform) : top;
+  return { topDigest, index, chosen, configBytes: await client.document(parseManifest(chosen.bytes).config) };
 }
 
 async function imageIdOf(containerd: Containerd, name: string): Promise<string | undefined> {
@@ -151,7 +206,7 @@ async function imageIdOf(containerd: Containerd, name: string): Promise<string |
 }
 
 async function platformManifest(
-  client: RepositoryClient,
+  client: DocumentSource,
   reference: Reference,
   index: Uint8Array,
   wanted: Platform | undefined,
@@ -192,7 +247,7 @@ function startDownloads(
   layers: readonly Descriptor[],
   { registries, signal, end }: RunningPull,
   fetch: (layer: Descriptor) => Promise<void>,
-): AsyncDisposable & { arrival(layer: Descriptor): Promise<void> } {
+): AsyncDisposable & { readonly arrival: (digest: string) => Promise<void> } {
   const downloads = new Map(layers.map((layer) => [layer.digest, { layer, ...Promise.withResolvers<void>() }]));
   const waiting = downloads.values();
   const work = async (): Promise<void> => {
@@ -200,45 +255,10 @@ function startDownloads(
   };
   const workers = Array.from({ length: registries.concurrentDownloads }, () => work().catch(end));
   return {
-    arrival: ({ digest }) => unlessAborted(downloads.get(digest)?.promise ?? Promise.resolve(), signal),
+    arrival: (digest) => unlessAborted(downloads.get(digest)?.promise ?? Promise.resolve(), signal),
     [Symbol.asyncDispose]: async () => {
       end();
       await Promise.all(workers);
     },
   };
-}
-
-async function fetchLayer(
-  containerd: Containerd,
-  client: RepositoryClient,
-  lease: Lease,
-  layer: Descriptor,
-  report: Report,
-  signal: AbortSignal,
-): Promise<void> {
-  const id = shortId(layer.digest);
-  if (!(await hasBlob(containerd, layer.digest))) {
-    const source = download(client, layer, (current) => {
-      report({ status: 'Downloading', id, progressDetail: { current, total: layer.size } });
-    });
-    report({ status: 'Verifying Checksum', id });
-    await writeBlob(containerd, lease, layer, source, signal);
-  }
-  report({ status: 'Download complete', id });
-}
-
-async function* download(
-  client: RepositoryClient,
-  layer: Descriptor,
-  progress: (current: number) => void,
-): AsyncGenerator<Uint8Array> {
-  let received = 0;
-  let reported = Number.NEGATIVE_INFINITY;
-  for await (const chunk of client.blob(layer)) {
-    received += chunk.length;
-    yield chunk;
-    if (performance.now() - reported < progressIntervalMs) continue;
-    reported = performance.now();
-    progress(received);
-  }
 }

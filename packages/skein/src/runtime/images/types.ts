@@ -75,6 +75,36 @@ export interface ImageOffer {
   readonly read: (blob: ImageBlob) => AsyncIterable<Uint8Array>;
 }
 
+/** An image of a registry, and the right to it. */
+export interface PulledImage {
+  /** The full repository and the digest, as in `docker.io/library/ubuntu@sha256:…`. */
+  readonly name: string;
+  /** A fingerprint of the credentials, or of their absence. */
+  readonly login: string;
+}
+
+/** The documents and layers of one image on a host, which may still be pulling it. */
+export interface BlobSource {
+  /**
+   * Waits until the host has a blob.
+   * @param progress gets the bytes that have arrived for the host's whole pull, and those of this blob.
+   * @returns its size, or undefined if the host keeps this layer in another compression.
+   */
+  wait(digest: string, progress: (bytes: { moved: number; current: number }) => void): Promise<number | undefined>;
+  read(blob: ImageBlob): AsyncIterable<Uint8Array>;
+}
+
+/** The hosts from which one pull may get its image. */
+export interface PullPeers {
+  /** As in `PulledImage`. */
+  readonly login: string;
+  /**
+   * Calls `use` with one host after the other, until it succeeds. `use` has to verify the bytes. Calls take turns.
+   * @returns undefined if the registry has to be asked.
+   */
+  attempt<T>(name: string, use: (source: BlobSource) => Promise<T>): Promise<T | undefined>;
+}
+
 /** Moves images between hosts. */
 export interface ImageExchange {
   /**
@@ -84,6 +114,8 @@ export interface ImageExchange {
   describe(text: string): Promise<ImageFacts | undefined>;
   /** @throws SkeinError NotFound. */
   offer(id: string, signal: AbortSignal): Promise<ImageOffer>;
+  /** @throws SkeinError NotFound unless a pull with `peers` has got the image with this login, or is getting it. */
+  offerPulled(image: PulledImage, signal: AbortSignal): Promise<BlobSource>;
   /**
    * Reads the layers that this host lacks, verifies them, and stores the image without a name.
    * @param downloaded is called after the last read from the offer.
@@ -128,6 +160,8 @@ export interface Images {
       platform?: string;
       /** The caller has a local image to fall back on, so a failing registry gets only a second to recover. */
       isHurried?: boolean;
+      /** The pull prefers these hosts to the registry, and other hosts can get the image from this one. */
+      peers?: PullPeers;
     },
   ): AsyncIterable<PullProgress>;
   /** @throws SkeinError NotFound if the image is missing or for another platform. */

@@ -73,6 +73,8 @@ export interface ContainerExecutorOptions {
   readonly genericResources: readonly GenericResource[];
   readonly runtime: ContainerRuntime;
   readonly downloadImage: DownloadImage;
+  /** Pulls the images of tasks. Default: from the registry alone. */
+  readonly pulls?: Pick<ContainerRuntime['images'], 'pull'>;
   readonly network: ContainerNetwork;
   readonly cluster: ClusterNetwork;
   /** Learns about the attachment tasks of standalone containers. */
@@ -105,7 +107,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     const { images } = options.runtime;
     this.#images = {
       images,
-      pulls: new TaskPulls(images),
+      pulls: new TaskPulls(options.pulls ?? images),
       pinned: new PinnedImages(images.exchange, options.downloadImage, options.isManager ?? (() => false)),
       repeats: new RepeatedMessages(options.logger),
     };

@@ -3,7 +3,6 @@ import {
   type Clock,
   delay,
   errorText,
-  invalid,
   KeyedQueue,
   type Logger,
   retryMs,
@@ -11,7 +10,8 @@ import {
   systemClock,
 } from '../../base/index.ts';
 import type { ImageBlob, ImageExchange } from '../../runtime/container/index.ts';
-import type { Channel, NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
+import type { NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
+import { BlobReader } from './blob-reader.ts';
 import { frames, imageChannel, offerShape } from './protocol.ts';
 
 /** For how long managers are asked again: those that cannot be reached, and those that are busy with other nodes. */
@@ -99,36 +99,5 @@ export class ImageDownloads {
     return reasons.length === 0
       ? new SkeinError('NotFound', `no manager has ${id}: build or load it on a manager, and update the service`)
       : new SkeinError('Unavailable', reasons.join('; '));
-  }
-}
-
-/** Reads one blob after the other from a channel. */
-class BlobReader {
-  readonly #channel: Channel;
-  /** Bytes of the current blob that are still to come. */
-  #missing = 0;
-  failure: unknown;
-
-  constructor(channel: Channel) {
-    this.#channel = channel;
-  }
-
-  async *read({ digest, size }: ImageBlob): AsyncGenerator<Uint8Array> {
-    try {
-      // containerd stops reading a blob that a pull has stored meanwhile. The next attempt skips it.
-      if (this.#missing !== 0)
-        throw new SkeinError('Unavailable', 'a concurrent pull stored a layer of this image during the transfer');
-      this.#missing = size;
-      await this.#channel.send(frames.want, Buffer.from(digest));
-      while (this.#missing > 0) {
-        const chunk = await this.#channel.expect(frames.data);
-        this.#missing -= chunk.length;
-        if (this.#missing < 0) throw invalid(`${digest} has more than ${size} bytes`);
-        yield chunk;
-      }
-    } catch (error) {
-      this.failure = error;
-      throw error;
-    }
   }
 }

@@ -2,23 +2,25 @@
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import type { ImageExchange } from '../../runtime/container/index.ts';
-import { imagePinOf, isAlive, isWanted } from '../../swarm/manager/index.ts';
-import type { SwarmNode } from '../../swarm/node/index.ts';
-import type { Channel, NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
-import { digestShape, factsQuestion, frames, imageChannel } from './protocol.ts';
+import type { Channel } from '../../swarm/rpc/index.ts';
+import { answerAccess, requireEntitlement } from './entitlements.ts';
+import { digestShape, factsQuestion, frames, imageChannel, stallMs } from './protocol.ts';
+import { type PulledServerOptions, servePulled } from './pulled-server.ts';
+import { answerSources } from './sources.ts';
 
 /** Transfers at once. Further nodes are told to come back. A node's broken transfer may still count. */
 export const maximumTransfers = { all: 16, perNode: 2 } as const;
-/** Time for a node to take the next piece of a blob, or to ask for the next blob. */
-const stallMs = 120_000;
 
-export interface ImageServerOptions {
-  readonly queries: Pick<NodeQueries, 'answer'> & Pick<NodeChannels, 'serve'>;
+export interface ImageServerOptions extends PulledServerOptions {
   readonly images: ImageExchange;
-  readonly swarm: Pick<SwarmNode, 'control' | 'managerGroup'>;
 }
 
-export function serveImages({ queries, images, swarm }: ImageServerOptions): void {
+/** Answers all questions and channels with which other nodes get images. */
+export function serveImages(options: ImageServerOptions): void {
+  const { queries, images } = options;
+  answerAccess(options);
+  answerSources(options);
+  servePulled(options);
   queries.answer(factsQuestion, async (request, caller) => {
     if (!caller.manager) throw new SkeinError('PermissionDenied', 'only managers may ask about images');
     const facts = await images.describe(z.string().parse(request));
@@ -29,7 +31,7 @@ export function serveImages({ queries, images, swarm }: ImageServerOptions): voi
   const transfers = new Map<Channel, string>();
   queries.serve(imageChannel, async (request, { nodeId }, channel) => {
     const id = digestShape.parse(request);
-    await requireTask(swarm, nodeId, id, channel.closed);
+    await requireEntitlement(options, nodeId, { id }, channel.closed);
     if ((await images.describe(id)) === undefined) throw new SkeinError('NotFound', `No such image: ${id}`);
     const own = [...transfers.values()].filter((each) => each === nodeId).length;
     if (transfers.size >= maximumTransfers.all || own >= maximumTransfers.perNode)
@@ -41,24 +43,6 @@ export function serveImages({ queries, images, swarm }: ImageServerOptions): voi
       transfers.delete(channel);
     }
   });
-}
-
-/** @throws SkeinError PermissionDenied unless the node has a task with this image that has not ended. */
-async function requireTask(
-  swarm: ImageServerOptions['swarm'],
-  nodeId: string,
-  id: string,
-  signal: AbortSignal,
-): Promise<void> {
-  const hasTask = (): boolean =>
-    swarm.control().store.view((tx) => {
-      const tasks = tx.get('node', nodeId) ? tx.tasksByNode(nodeId) : [];
-      return tasks.some((task) => isWanted(task) && isAlive(task) && imagePinOf(task.spec)?.id === id);
-    });
-  if (hasTask()) return;
-  // The node may have heard of its task before this manager.
-  await swarm.managerGroup()?.current(signal);
-  if (!hasTask()) throw new SkeinError('PermissionDenied', `node ${nodeId} has no task with the image ${id}`);
 }
 
 /** Sends the blobs that the node asks for, until it hangs up. */

@@ -10,6 +10,7 @@ import { eventually, partOf } from '../../base/testing.ts';
 import type { ImageBlob, ImageExchange, ImageFacts } from '../../runtime/container/index.ts';
 import { managerRole, workerRole } from '../../swarm/identity/index.ts';
 import { serviceSpec, TestCluster } from '../../swarm/manager/testing/cluster.ts';
+import type { SwarmStatus } from '../../swarm/node/types.ts';
 import { startSwarm, type TestNode } from '../../swarm/rpc/testing.ts';
 import { ImageDownloads } from './downloads.ts';
 import { factsQuestion, frames, imageChannel } from './protocol.ts';
@@ -34,12 +35,13 @@ async function swarmOf(context: TestContext) {
   Object.assign(spec.task?.runtime.value ?? {}, { imagePin: create(ImagePinSchema, { id }) });
   const service = cluster.control.createService(spec).id;
   cluster.run(1_000);
-  const serve = ({ queries }: TestNode, read?: (blob: ImageBlob) => AsyncIterable<Uint8Array>): void => {
+  const serve = ({ queries, nodeId }: TestNode, read?: (blob: ImageBlob) => AsyncIterable<Uint8Array>): void => {
     const images = partOf<ImageExchange>({
       describe: async () => read && partOf<ImageFacts>({}),
       offer: async () => ({ config, layers: [layer], read: read ?? whole }),
     });
-    serveImages({ queries, images, swarm: { control: () => cluster.control, managerGroup: () => undefined } });
+    const status = () => partOf<SwarmStatus>({ nodeId, controlAvailable: true, remoteManagers: [] });
+    serveImages({ queries, images, swarm: { control: () => cluster.control, status, managerGroup: () => undefined } });
   };
   /** @returns the size of the layer that arrived. */
   const download = async ({ queries }: TestNode): Promise<number> => {

@@ -1,0 +1,164 @@
+/** Shared pulls between nodes with real certificates. `runtime/container/shared-pulls.host.test.ts` covers containerd. */
+import assert from 'node:assert/strict';
+import { buffer } from 'node:stream/consumers';
+import { type TestContext, test } from 'node:test';
+import { create } from '@bufbuild/protobuf';
+import { SkeinError, silentLogger } from '../../base/index.ts';
+import { ContainerSpec_PullOptionsSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { ManagerStatusSchema, PlacementSchema } from '../../base/swarmkit/gen/types_pb.js';
+import { partOf } from '../../base/testing.ts';
+import { TestClock } from '../../base/time/testing-clock.ts';
+import type { BlobSource, ImageExchange, Images } from '../../runtime/container/index.ts';
+import { managerRole, workerRole } from '../../swarm/identity/index.ts';
+import { serviceSpec, TestCluster } from '../../swarm/manager/testing/cluster.ts';
+import type { SwarmStatus } from '../../swarm/node/types.ts';
+import { startSwarm, type TestNode } from '../../swarm/rpc/testing.ts';
+import { ClusterPulls } from './cluster-pulls.ts';
+import { entitlement, loginOf } from './entitlements.ts';
+import { patienceMs } from './node-source.ts';
+import { frames, pulledChannel } from './protocol.ts';
+import { serveImages } from './server.ts';
+
+const digest = `sha256:${'a'.repeat(64)}`;
+const name = `example.org/app@${digest}`;
+const auth = { username: 'ann', password: 'secret', serveraddress: 'example.org' };
+const login = loginOf(name, auth);
+const healthy: BlobSource = {
+  wait: async () => 4,
+  async *read() {
+    yield Buffer.from('node');
+  },
+};
+
+/** A leader without a task, and two workers with one. `first` has asked for the image already. */
+async function swarmOf(context: TestContext, image = name) {
+  const [manager, first, second] = await startSwarm(context, 91, [managerRole, workerRole, workerRole]);
+  const cluster = new TestCluster();
+  context.after(() => cluster[Symbol.asyncDispose]());
+  for (const { nodeId } of [first, second]) cluster.addNode(nodeId);
+  const setLeader = (leader: boolean): void =>
+    cluster.addNode(manager.nodeId, (node) => {
+      node.managerStatus = create(ManagerStatusSchema, { leader });
+    });
+  const setDefaults = (defaultsRelease: string): void =>
+    cluster.store.update((tx) => {
+      for (const each of tx.list('cluster')) tx.update('cluster', { ...each, defaultsRelease });
+    });
+  setLeader(true);
+  setDefaults('0.5.0');
+  const spec = serviceSpec('app', { global: true });
+  const placement = create(PlacementSchema, { constraints: [`node.id!=${manager.nodeId}`] });
+  const pullOptions = create(ContainerSpec_PullOptionsSchema, { registryAuth: btoa(JSON.stringify(auth)) });
+  Object.assign(spec.task ?? {}, { placement });
+  Object.assign(spec.task?.runtime.value ?? {}, { image, pullOptions });
+  cluster.behaviour = () => undefined;
+  cluster.control.createService(spec);
+  cluster.run(1_000);
+  const clock = new TestClock();
+  const swarmAt = ({ nodeId }: TestNode) => ({
+    control: () => cluster.control,
+    managerGroup: () => undefined,
+    status: () =>
+      partOf<SwarmStatus>({
+        nodeId,
+        controlAvailable: nodeId === manager.nodeId,
+        remoteManagers: [{ nodeId: manager.nodeId, address: '' }],
+      }),
+  });
+  const serve = (node: TestNode, source: BlobSource): void => {
+    const images = partOf<ImageExchange>({ offerPulled: async () => source });
+    serveImages({ queries: node.queries, swarm: swarmAt(node), images });
+  };
+  /** @returns where the blob came from. */
+  const pull = async (node: TestNode, progress: Parameters<BlobSource['wait']>[1] = () => {}) => {
+    const read = async (source: BlobSource) =>
+      String(await buffer(source.read({ digest, size: (await source.wait(digest, progress)) ?? 0 })));
+    const images: Pick<Images, 'pull'> = {
+      async *pull(_image, { peers }) {
+        yield { status: (await peers?.attempt(name, read)) ?? 'registry' };
+      },
+    };
+    const options = { queries: node.queries, swarm: () => swarmAt(node), images, logger: silentLogger(), clock };
+    const [line] = await Array.fromAsync(new ClusterPulls(options).pull(image, { auth }));
+    return line?.status;
+  };
+  serve(manager, healthy);
+  serve(first, healthy);
+  assert.equal(await pull(first), 'registry');
+  return { manager, first, second, cluster, clock, serve, pull, setLeader, setDefaults };
+}
+
+test('a node gets an image from another one, unless the swarm has no leader or earlier defaults', async (context) => {
+  const { manager, second, pull, setLeader, setDefaults } = await swarmOf(context);
+  assert.equal(await pull(second), 'node');
+  setDefaults('0.4.0');
+  assert.equal(await pull(second), 'registry');
+  setDefaults('0.5.0');
+  setLeader(false);
+  assert.equal(await pull(second), 'registry');
+  setLeader(true);
+  manager.queries.join(undefined);
+  assert.equal(await pull(second), 'registry');
+});
+
+test('a source serves only a node whose task names the image with the same login', async (context) => {
+  const { manager, first, second } = await swarmOf(context);
+  const ask = async ({ queries }: TestNode, image: { name: string; login: string }): Promise<string> => {
+    using channel = await queries.open(first.nodeId, pulledChannel, image, context.signal);
+    await channel.send(frames.want, Buffer.from(digest));
+    return String(await channel.expect(frames.data));
+  };
+  const refusal = { code: 'PermissionDenied', message: /has no task with the image/ };
+  assert.equal(await ask(second, { name, login }), 'node');
+  await assert.rejects(ask(manager, { name, login }), refusal);
+  for (const other of [undefined, { ...auth, password: 'guess' }])
+    await assert.rejects(ask(second, { name, login: loginOf(name, other) }), refusal);
+  for (const other of [name.replace(/a$/, 'b'), name.replace('app', 'other')])
+    await assert.rejects(ask(second, { name: other, login }), refusal);
+});
+
+test('a tag gives the right to the digests of its own repository', async (context) => {
+  const { cluster, second } = await swarmOf(context, 'example.org/app:v1');
+  const allows = (name: string) => cluster.store.view((tx) => Boolean(entitlement(tx, second.nodeId, { name, login })));
+  assert.deepEqual([name, name.replace('app', 'app2')].map(allows), [true, false]);
+});
+
+const faults: Readonly<Record<string, Partial<BlobSource>>> = {
+  'has removed the image': { wait: () => Promise.reject(new SkeinError('NotFound', 'no such image')) },
+  'sends more than it has announced': { wait: async () => 2 },
+};
+for (const [fault, source] of Object.entries(faults))
+  test(`a node uses the registry if its source ${fault}`, async (context) => {
+    const { first, second, serve, pull } = await swarmOf(context);
+    serve(first, { ...healthy, ...source });
+    assert.equal(await pull(second), 'registry');
+  });
+
+test('a node uses the registry if its source stops while it waits', async (context) => {
+  const { first, second, serve, pull } = await swarmOf(context);
+  const wait = (): Promise<never> => new Promise(() => first.queries.join(undefined));
+  serve(first, { ...healthy, wait });
+  assert.equal(await pull(second), 'registry');
+});
+
+for (const [bytesPerSecond, outcome] of [
+  [0, 'registry'],
+  [100_000, 'registry'],
+  [2_000_000, 'node'],
+] as const)
+  test(`a source that pulls ${bytesPerSecond} bytes a second leads to the ${outcome}`, async (context) => {
+    const { first, second, serve, pull, clock } = await swarmOf(context);
+    let heard = Promise.withResolvers<void>();
+    let seconds = 0;
+    const wait: BlobSource['wait'] = async (_digest, progress) => {
+      for (; seconds < (3 * patienceMs) / 1000; seconds++) {
+        heard = Promise.withResolvers();
+        progress({ moved: seconds * bytesPerSecond, current: 0 });
+        await heard.promise;
+        clock.advance(1_000);
+      }
+      return 4;
+    };
+    serve(first, { ...healthy, wait });
+    assert.equal(await pull(second, () => heard.resolve()), outcome);
+  });
