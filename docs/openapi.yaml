@@ -1259,11 +1259,79 @@ paths:
           description: Success.
         default:
           $ref: "#/components/responses/Failure"
+  /skein/nodes/{id}/vacate:
+    get:
+      operationId: planVacating
+      summary: Tells which tasks would leave a node before its reboot, and which would stay
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The node's name or ID.
+          schema:
+            type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Vacating"
+        default:
+          $ref: "#/components/responses/Failure"
+    post:
+      operationId: vacate
+      summary: Begins or continues to move the tasks without data off a node
+      description: Repeat it until `Moving` is empty. The node gets no new tasks until its next daemon connects, or for up to a minute after the last request.
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The node's name or ID.
+          schema:
+            type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Vacating"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/nodes/{id}/vacate/cancel:
+    post:
+      operationId: cancelVacating
+      summary: Lets such a node keep its remaining tasks, and take new ones
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The node's name or ID.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/rebalance:
+    get:
+      operationId: inspectRebalancing
+      summary: Reports the progress of a rebalancing that moves one task at a time, or the end of the last one
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RebalanceProgress"
+        default:
+          $ref: "#/components/responses/Failure"
     post:
       operationId: rebalance
       summary: Replaces the tasks without data that have a better node
-      description: Without `Services`, it looks at all replicated services.
+      description: Without `Services`, it looks at all replicated services. With `OneAtATime` or the default `planned-work`, the leader moves one task at a time, and single replicas only if they are named.
       requestBody:
         required: true
         content:
@@ -1279,6 +1347,9 @@ paths:
                     minLength: 1
                     maxLength: 4096
                 DryRun:
+                  default: false
+                  type: boolean
+                OneAtATime:
                   default: false
                   type: boolean
               additionalProperties: false
@@ -4438,11 +4509,26 @@ components:
         udp:
           description: Whether it answers gossip over UDP.
           type: boolean
+    RebalanceProgress:
+      type: object
+      required:
+        - Left
+        - Error
+      properties:
+        Left:
+          description: The tasks that have not moved yet. The first one is moving.
+          type: array
+          items:
+            type: string
+        Error:
+          description: Why the rebalancing has ended early.
+          type: string
     Rebalancing:
       type: object
       required:
         - Tasks
         - Skipped
+        - IsQueued
       properties:
         Tasks:
           description: The tasks that are replaced, with their present nodes.
@@ -4454,6 +4540,7 @@ components:
               - ServiceID
               - Slot
               - Node
+              - Pauses
             properties:
               Name:
                 description: "`db.1`"
@@ -4464,6 +4551,9 @@ components:
                 type: number
               Node:
                 type: string
+              Pauses:
+                description: The service has no running task meanwhile.
+                type: boolean
         Skipped:
           type: array
           items:
@@ -4476,6 +4566,9 @@ components:
                 type: string
               Reason:
                 type: string
+        IsQueued:
+          description: The leader moves the tasks one at a time, and `GET /skein/rebalance` reports on that.
+          type: boolean
     RepairFacts:
       type: object
       required:
@@ -5140,6 +5233,66 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/NodeUsage"
+    Vacating:
+      description: The tasks of a host that is about to shut down.
+      type: object
+      required:
+        - Moving
+        - Staying
+        - Obstacles
+      properties:
+        Moving:
+          type: array
+          items:
+            type: object
+            required:
+              - Name
+              - ServiceID
+              - Slot
+              - Pauses
+              - Message
+            properties:
+              Name:
+                description: "`db.1`"
+                type: string
+              ServiceID:
+                type: string
+              Slot:
+                type: number
+              Pauses:
+                description: The service has no running task meanwhile.
+                type: boolean
+              Message:
+                description: What the move waits for.
+                type: string
+        Staying:
+          description: They stop with the host.
+          type: array
+          items:
+            type: object
+            required:
+              - Name
+              - ServiceID
+              - Slot
+              - Reason
+              - Ends
+            properties:
+              Name:
+                description: "`db.1`"
+                type: string
+              ServiceID:
+                type: string
+              Slot:
+                type: number
+              Reason:
+                type: string
+              Ends:
+                description: Its restart policy allows no successor.
+                type: boolean
+        Obstacles:
+          type: array
+          items:
+            type: string
     Verdict:
       description: "The worst severity. `unknown`: nothing was found, but a check could not run."
       type: string

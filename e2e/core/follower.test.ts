@@ -199,7 +199,11 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     assert.equal((await send(follower, 'POST', `${drain}/cancel`)).status, 409);
     count('POST', `${drain}/cancel`);
     await update(`/nodes/${follower}`, { Availability: 'active' });
-    assert.deepEqual(await call('POST', '/skein/rebalance', { Services: ['web'] }), { Tasks: [], Skipped: [] });
+    const vacate = `/skein/nodes/${follower}/vacate`;
+    for (const method of ['GET', 'POST'] as const) assert.deepEqual(at(await call(method, vacate), 'Moving'), []);
+    await call('POST', `${vacate}/cancel`);
+    assert.deepEqual(at(await call('POST', '/skein/rebalance', { Services: ['web'] }), 'Tasks'), []);
+    assert.deepEqual(await call('GET', '/skein/rebalance'), { Left: [], Error: '' });
   });
 
   await step("a forward to a task, and a capture of the task's packets", async () => {

@@ -98,6 +98,14 @@ const table = [
     scope: 'swarm',
     change: "One node pulls a service's image from the registry, and the others get it from that node",
   },
+  {
+    name: 'planned-work',
+    release: '0.5.0',
+    scope: 'swarm',
+    change:
+      'A host that shuts down first moves its tasks without data, and a rebalancing moves one task at a time and no single replica that you do not name',
+    risk: 'A shutdown takes up to 30 s longer, and a rebalancing takes longer, too',
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

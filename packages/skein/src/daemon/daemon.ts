@@ -6,7 +6,7 @@ import { releasePrograms } from '../net/balancer/index.ts';
 import { stopManagedContainerd, stopWaitingForMounts, unifiedCgroup } from '../runtime/container/index.ts';
 import { openApi } from './api.ts';
 import { type ConfigurationSource, readSettings } from './configuration/index.ts';
-import { drainBeforeStop, mayRestart } from './host-shutdown.ts';
+import { drainBeforeStop, mayRestart, moveTasksAway } from './host-shutdown.ts';
 import { adoptNetworks, openNetworking } from './networking.ts';
 import { managedContainerd, pathsOf } from './paths.ts';
 import { openProcess } from './process.ts';
@@ -35,8 +35,9 @@ export async function runDaemon(source: ConfigurationSource): Promise<void> {
   const beforeApi = (): void => {
     for (const name of ['SIGTERM', 'SIGINT'] as const) process.once(name, () => stopping.resolve(name));
   };
-  const { network, keeper, stop, paths, logger } = await start(source, parts, { isPurge: false, beforeApi });
+  const { network, swarm, keeper, stop, paths, logger } = await start(source, parts, { isPurge: false, beforeApi });
   const signal = await stopping.promise;
+  await moveTasksAway(swarm, logger);
   stopWaitingForMounts();
   stop.isRestart = signal === 'SIGTERM' && (await mayRestart(logger));
   await Promise.all([keeper.wake(stop), drainBeforeStop(network, paths.execRoot, logger)]);

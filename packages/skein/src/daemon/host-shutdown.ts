@@ -10,6 +10,7 @@ import { errorText, type Logger, SkeinError } from '../base/index.ts';
 import { openLocked } from '../base/state/flock.ts';
 import type { ContainerNetwork } from '../net/sandbox/index.ts';
 import type { ContainerRuntime } from '../runtime/container/index.ts';
+import type { SwarmNode } from '../swarm/node/index.ts';
 
 const run = promisify(execFile);
 
@@ -39,6 +40,13 @@ export async function mayRestart(logger: Logger): Promise<boolean> {
     logger.warn({ error: errorText(error) }, 'cannot ask systemd whether the daemon restarts');
     return true;
   }
+}
+
+/** Called while the whole daemon still works: the only manager has to start the successors of its own tasks. */
+export async function moveTasksAway(swarm: Pick<SwarmNode, 'announceShutdown'>, logger: Logger): Promise<void> {
+  if (!(await isHostStopping())) return;
+  logger.info('the host is shutting down: moving its tasks to other nodes');
+  await swarm.announceShutdown();
 }
 
 /** `skein daemon --stop-containers` locks this file while it stops the daemon. The lock ends with that command. */

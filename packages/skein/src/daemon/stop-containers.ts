@@ -19,7 +19,7 @@ import { runningContainers } from './stored-state/running.ts';
 const run = promisify(execFile);
 const unit = 'skein.service';
 /** Longer than the unit's TimeoutStopSec, in milliseconds. */
-const daemonTimeoutMs = 120_000;
+const daemonTimeoutMs = 150_000;
 /** Time for the name server to notice that it should end, in milliseconds. */
 const helperTimeoutMs = 10_000;
 const pollMs = 50;

@@ -20,11 +20,13 @@ export const drainBody = z.strictObject({ LeaveBehind: z.boolean().default(false
 export const rebalanceBody = z.strictObject({
   Services: z.array(name).default([]),
   DryRun: z.boolean().default(false),
+  OneAtATime: z.boolean().default(false),
 });
 
 export function clusterVolumeRoutes(engine: Engine): Route[] {
   const volumes = () => engine.swarm.control().volumes;
   const drains = () => engine.swarm.control().drains;
+  const vacating = () => engine.swarm.control().vacating;
   return [
     get('/skein/volumes', async ({ signal }) => json(await volumes().list(signal))),
     post('/skein/volumes/moves', async (call) =>
@@ -74,9 +76,16 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
       drains().cancel(pathParameter(call, 'id'));
       return empty();
     }),
+    get('/skein/nodes/:id/vacate', (call) => json(vacating().plan(pathParameter(call, 'id')))),
+    post('/skein/nodes/:id/vacate', (call) => json(vacating().step(pathParameter(call, 'id')))),
+    post('/skein/nodes/:id/vacate/cancel', (call) => {
+      vacating().cancel(pathParameter(call, 'id'));
+      return empty();
+    }),
+    get('/skein/rebalance', () => json(engine.swarm.control().rebalanceProgress())),
     post('/skein/rebalance', async (call) => {
-      const { Services, DryRun } = decodeOwnBody(rebalanceBody, (await call.json()) ?? {});
-      return json(engine.swarm.control().rebalance(Services, DryRun));
+      const { Services, DryRun, OneAtATime } = decodeOwnBody(rebalanceBody, (await call.json()) ?? {});
+      return json(engine.swarm.control().rebalance(Services, DryRun, OneAtATime));
     }),
   ];
 }

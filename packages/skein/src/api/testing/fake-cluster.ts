@@ -57,7 +57,9 @@ export class FakeControl {
       changeNetwork: () => '',
       dataPathChange: () => ({ change: undefined, awaited: [] }),
       unlockKey: () => '',
-      rebalance: () => ({ Tasks: [], Skipped: [] }),
+      rebalance: () => ({ Tasks: [], Skipped: [], IsQueued: false }),
+      rebalanceProgress: () => ({ Left: [], Error: '' }),
+      vacating: partOf({}),
       drains: partOf({}),
       volumes: new VolumeControl({
         store: { ...this.store, update: () => assert.fail('the fake moves no volumes') },
@@ -320,6 +322,8 @@ export class FakeSwarmNode implements SwarmNode {
   }
 
   async detachNetwork(): Promise<void> {}
+
+  async announceShutdown(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {}
 

@@ -8,7 +8,9 @@ import type {
   ClusterVolumes,
   DrainPlan,
   NodeDrain,
+  RebalanceProgress,
   Rebalancing,
+  Vacating,
   VolumeAssignment,
   VolumeCheck,
   VolumeMove,
@@ -59,8 +61,15 @@ const plan: z.ZodType<DrainPlan> = object({
 });
 const drain: z.ZodType<NodeDrain> = object({ Phase: word<NodeDrain['Phase']>(), Message: text, Moves: texts });
 const rebalancing: z.ZodType<Rebalancing> = object({
-  Tasks: z.array(slot.extend({ Node: text })),
+  Tasks: z.array(slot.extend({ Node: text, Pauses: z.boolean().default(false) })),
   Skipped: z.array(object({ Service: text, Reason: text })),
+  IsQueued: z.boolean().default(false),
+});
+const rebalanceProgress: z.ZodType<RebalanceProgress> = object({ Left: texts, Error: text });
+const vacating: z.ZodType<Vacating> = object({
+  Moving: z.array(slot.extend({ Pauses: z.boolean(), Message: text })),
+  Staying: z.array(slot.extend({ Reason: text, Ends: z.boolean() })),
+  Obstacles: texts,
 });
 const change: z.ZodType<DataPathChange> = started.extend({
   DataPath: text,
@@ -127,6 +136,9 @@ const shapes: Readonly<Record<string, z.ZodType>> = {
   'GET /skein/nodes/ID/drain': plan,
   'GET /skein/nodes/ID/drain/progress': drain,
   'POST /skein/rebalance': rebalancing,
+  'GET /skein/rebalance': rebalanceProgress,
+  'GET /skein/nodes/ID/vacate': vacating,
+  'POST /skein/nodes/ID/vacate': vacating,
   'GET /skein/swarm/network': change,
   'POST /skein/swarm/network': started,
   'GET /skein/grants': grants,

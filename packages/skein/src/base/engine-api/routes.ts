@@ -21,7 +21,9 @@ import type {
   NodeDrain,
   Plugin,
   PluginPrivilege,
+  RebalanceProgress,
   Rebalancing,
+  Vacating,
   Volume,
   VolumeAssignment,
   VolumeCheck,
@@ -46,6 +48,8 @@ export interface ObjectRoutes {
   [path: `/skein/volumes/moves/${string}`]: VolumeMove;
   [path: `/skein/nodes/${string}/drain`]: DrainPlan;
   [path: `/skein/nodes/${string}/drain/progress`]: NodeDrain;
+  [path: `/skein/nodes/${string}/vacate`]: Vacating;
+  '/skein/rebalance': RebalanceProgress;
   [path: `/containers/${string}/json`]: containers.Container;
   [path: `/containers/${string}/stats`]: containers.ContainerStats;
   [path: `/containers/${string}/top`]: Sparse<{ Titles: string[]; Processes: string[][] }>;
@@ -135,9 +139,11 @@ export interface PostRoutes {
   >;
   '/skein/stacks/check': { body: StackObjects; answer: StackCheck };
   '/skein/disks/prune': CheckedPost<never, ClusterPrune>;
-  '/skein/rebalance': CheckedPost<{ Services: string[]; DryRun: boolean }, Rebalancing>;
+  '/skein/rebalance': CheckedPost<{ Services: string[]; DryRun: boolean; OneAtATime?: true }, Rebalancing>;
   [path: `/skein/nodes/${string}/drain`]: Post<{ LeaveBehind: boolean }>;
   [path: `/skein/nodes/${string}/drain/cancel`]: Post<never>;
+  [path: `/skein/nodes/${string}/vacate`]: CheckedPost<never, Vacating>;
+  [path: `/skein/nodes/${string}/vacate/cancel`]: Post<never>;
   [path: `/containers/${string}/${ContainerAction}`]: Post<never>;
   [path: `/containers/${string}/wait`]: Post<never, containers.ContainerExit>;
   [path: `/containers/${string}/update`]: Post<containers.ContainerUpdate, { Warnings: string[] }>;

@@ -111,6 +111,36 @@ export interface VolumeCheck {
 
 export interface Rebalancing {
   /** The tasks that are replaced, with their present nodes. */
-  Tasks: (SlotName & { Node: string })[];
+  Tasks: (SlotName & {
+    Node: string;
+    /** The service has no running task meanwhile. */
+    Pauses: boolean;
+  })[];
   Skipped: { Service: string; Reason: string }[];
+  /** The leader moves the tasks one at a time, and `GET /skein/rebalance` reports on that. */
+  IsQueued: boolean;
+}
+
+export interface RebalanceProgress {
+  /** The tasks that have not moved yet. The first one is moving. */
+  Left: string[];
+  /** Why the rebalancing has ended early. */
+  Error: string;
+}
+
+/** The tasks of a host that is about to shut down. */
+export interface Vacating {
+  Moving: (SlotName & {
+    /** The service has no running task meanwhile. */
+    Pauses: boolean;
+    /** What the move waits for. */
+    Message: string;
+  })[];
+  /** They stop with the host. */
+  Staying: (SlotName & {
+    Reason: string;
+    /** Its restart policy allows no successor. */
+    Ends: boolean;
+  })[];
+  Obstacles: string[];
 }

@@ -7,6 +7,7 @@ import { readHandover } from './handover.ts';
 import { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
 import { SessionLoop } from './session-loop.ts';
 import { SessionSettings } from './session-settings.ts';
+import { awaitMoves } from './shutdown.ts';
 import { StatusReporter } from './status-reporter.ts';
 import { openTaskDatabase, type TaskDatabase } from './task-database.ts';
 import type { AttachmentRequest, Executor } from './types.ts';
@@ -135,6 +136,12 @@ export class Agent {
   /** Releases an attachment. Does nothing if it no longer exists. */
   async detachNetwork(attachmentId: string): Promise<void> {
     return this.#sessions.requireSession().detachNetwork(attachmentId);
+  }
+
+  /** Asks the leader to move this host's tasks, and waits for that for a limited time. Never rejects. */
+  async announceShutdown(): Promise<void> {
+    const { clock, logger } = this.#options;
+    await awaitMoves((isUrgent) => this.#sessions.requireSession().announceShutdown(isUrgent), clock, logger);
   }
 
   /** Calls `listener` after each change of the status. @returns a function that removes the listener. */

@@ -168,6 +168,16 @@ export class Session {
     }
   }
 
+  /** Tells the manager that the host is shutting down. @returns the tasks that still move. @throws RpcError of the manager. */
+  async announceShutdown(isUrgent: boolean): Promise<string[]> {
+    const request = { sessionId: this.#sessionId, shutdown: { isUrgent } };
+    try {
+      return (await this.#dispatcher.heartbeat(request, { timeoutMs: callTimeoutMs })).movingTasks;
+    } catch (error) {
+      throw error instanceof ConnectError ? this.#connection.error(error) : error;
+    }
+  }
+
   /** A task started. Open subscriptions may select its logs. */
   taskStarted(manager: Parameters<LogPublisher['add']>[0]): void {
     for (const publisher of this.#publishers.values()) publisher.add(manager);

@@ -10,6 +10,7 @@ import type { ImageOrders } from './image-orders.ts';
 import { KeyManager } from './keymanager.ts';
 import { Loop, type LoopContext } from './loop.ts';
 import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orchestrator/index.ts';
+import { Rebalancer } from './rebalance/index.ts';
 import { Scheduler } from './scheduler/index.ts';
 import { Spares, type Successors } from './successors/index.ts';
 import { TaskRecall } from './volumes/recall.ts';
@@ -47,6 +48,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
     new RootRotation(options),
     new JobClock(options),
     spares,
+    new Rebalancer(options),
   ];
   const loops = new AsyncDisposableStack();
   for (const task of tasks) loops.use(new Loop(options, task)).start();

@@ -4,7 +4,9 @@ import type {
   ClusterVolumes,
   DrainPlan,
   NodeDrain,
+  RebalanceProgress,
   Rebalancing,
+  Vacating,
   VolumeAssignment,
   VolumeCheck,
   VolumeMove,
@@ -100,10 +102,12 @@ export interface Control {
   updateService(id: string, version: bigint, spec: ServiceSpec, options: { rollback: 'none' | 'previous' }): Service;
   removeService(id: string): void;
   /** Spreads the tasks without data of these services, or of all. */
-  rebalance(references: readonly string[], isDryRun: boolean): Rebalancing;
+  rebalance(references: readonly string[], isDryRun: boolean, oneAtATime?: boolean): Rebalancing;
+  rebalanceProgress(): RebalanceProgress;
 
   readonly volumes: VolumeRequests;
   readonly drains: DrainRequests;
+  readonly vacating: VacateRequests;
 
   findTask(reference: string): Task;
 
@@ -153,6 +157,14 @@ export interface DrainRequests {
   start(node: string, leaveBehind: boolean, signal: AbortSignal): Promise<void>;
   /** @returns the drain under way, or the last one. */
   inspect(node: string): NodeDrain;
+  cancel(node: string): void;
+}
+
+/** Moves the tasks without data off a host before its reboot. */
+export interface VacateRequests {
+  plan(node: string): Vacating;
+  /** Begins or continues. The node gets tasks again when its next daemon connects, or a minute after the last step. */
+  step(node: string): Vacating;
   cancel(node: string): void;
 }
 

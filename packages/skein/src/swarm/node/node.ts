@@ -322,6 +322,10 @@ class Node implements SwarmNode {
     await this.#member().agent.detachNetwork(attachmentId);
   }
 
+  async announceShutdown(): Promise<void> {
+    await this.#phase.membership?.agent.announceShutdown();
+  }
+
   #member(): Membership {
     if (this.#phase.membership) return this.#phase.membership;
     throw this.#phase.state

@@ -121,6 +121,8 @@ export interface SwarmNode extends AsyncDisposable {
   attachNetwork(request: AttachmentRequest): Promise<string>;
   /** Releases an attachment. Does nothing if it no longer exists. */
   detachNetwork(attachmentId: string): Promise<void>;
+  /** Lets the leader move the tasks of a host that shuts down. Takes about 30 s at most, and does nothing outside of a swarm. */
+  announceShutdown(): Promise<void>;
 }
 
 /** The host's executor while the host is in a swarm. Disposing it keeps containers and traffic running. */

@@ -161,6 +161,13 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
   restarting: boolean;
 
   /**
+   * Skein's own: the host is shutting down, and asks the leader to move its tasks.
+   *
+   * @generated from field: docker.swarmkit.v1.Shutdown shutdown = 1005;
+   */
+  shutdown?: Shutdown | undefined;
+
+  /**
    * Skein's own: set while the node cannot start tasks.
    *
    * @generated from field: docker.swarmkit.v1.Unfitness unfit = 1001;
@@ -297,6 +304,26 @@ export enum ImageReport_State {
 export declare const ImageReport_StateSchema: GenEnum<ImageReport_State>;
 
 /**
+ * Skein's own.
+ *
+ * @generated from message docker.swarmkit.v1.Shutdown
+ */
+export declare type Shutdown = Message<"docker.swarmkit.v1.Shutdown"> & {
+  /**
+   * The host cannot wait any longer for the update rules of its services.
+   *
+   * @generated from field: bool is_urgent = 1;
+   */
+  isUrgent: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.Shutdown.
+ * Use `create(ShutdownSchema)` to create a new message.
+ */
+export declare const ShutdownSchema: GenMessage<Shutdown>;
+
+/**
  * A node has finished a phase of a DataPathChange, or has failed in it.
  *
  * @generated from message docker.swarmkit.v1.DataPathReport
@@ -351,6 +378,13 @@ export declare type HeartbeatResponse = Message<"docker.swarmkit.v1.HeartbeatRes
    * @generated from field: google.protobuf.Duration patience = 1000;
    */
   patience?: Duration | undefined;
+
+  /**
+   * Skein's own: after `shutdown`, the names of the tasks that do not run on another node yet.
+   *
+   * @generated from field: repeated string moving_tasks = 1001;
+   */
+  movingTasks: string[];
 };
 
 /**

@@ -133,6 +133,13 @@ export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
    * @generated from field: string defaults_release = 1011;
    */
   defaultsRelease: string;
+
+  /**
+   * Skein's own: the tasks with the restart condition `on-failure` that ran here when the host announced its shutdown.
+   *
+   * @generated from field: repeated string interrupted_tasks = 1012;
+   */
+  interruptedTasks: string[];
 };
 
 /**
@@ -882,6 +889,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   chosenDefaults: string[];
 
   /**
+   * Skein's own: the rebalancing under way, or the last one.
+   *
+   * @generated from field: docker.swarmkit.v1.RebalanceQueue rebalancing = 1013;
+   */
+  rebalancing?: RebalanceQueue | undefined;
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;
@@ -901,6 +915,68 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
  * Use `create(ClusterSchema)` to create a new message.
  */
 export declare const ClusterSchema: GenMessage<Cluster>;
+
+/**
+ * Skein's own: the leader moves these tasks one at a time.
+ *
+ * @generated from message docker.swarmkit.v1.RebalanceQueue
+ */
+export declare type RebalanceQueue = Message<"docker.swarmkit.v1.RebalanceQueue"> & {
+  /**
+   * The moves that have not ended.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.RebalanceQueue.Move moves = 1;
+   */
+  moves: RebalanceQueue_Move[];
+
+  /**
+   * When the first of them began, since the epoch. 0 before that.
+   *
+   * @generated from field: double begun_ms = 2;
+   */
+  begunMs: number;
+
+  /**
+   * Why the rebalancing has ended early.
+   *
+   * @generated from field: string error = 3;
+   */
+  error: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.RebalanceQueue.
+ * Use `create(RebalanceQueueSchema)` to create a new message.
+ */
+export declare const RebalanceQueueSchema: GenMessage<RebalanceQueue>;
+
+/**
+ * @generated from message docker.swarmkit.v1.RebalanceQueue.Move
+ */
+export declare type RebalanceQueue_Move = Message<"docker.swarmkit.v1.RebalanceQueue.Move"> & {
+  /**
+   * @generated from field: string task_id = 1;
+   */
+  taskId: string;
+
+  /**
+   * @generated from field: string service_id = 2;
+   */
+  serviceId: string;
+
+  /**
+   * Such as web.1.
+   *
+   * @generated from field: string name = 3;
+   */
+  name: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.RebalanceQueue.Move.
+ * Use `create(RebalanceQueue_MoveSchema)` to create a new message.
+ */
+export declare const RebalanceQueue_MoveSchema: GenMessage<RebalanceQueue_Move>;
 
 /**
  * Skein's own: the role of an ssh key. No two grants share a name or a key.

@@ -508,6 +508,13 @@ export declare type NodeStatus = Message<"docker.swarmkit.v1.NodeStatus"> & {
    * @generated from field: docker.swarmkit.v1.Unfitness unfit = 1001;
    */
   unfit?: Unfitness | undefined;
+
+  /**
+   * Skein's own: the host is about to shut down, and gets no new tasks. The mark lapses at this time since the epoch.
+   *
+   * @generated from field: double vacated_until_ms = 1002;
+   */
+  vacatedUntilMs: number;
 };
 
 /**

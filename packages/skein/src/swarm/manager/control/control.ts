@@ -11,6 +11,7 @@ import type { ControlOptions } from './options.ts';
 import { rebalanceControl } from './rebalance.ts';
 import { secretControl } from './secrets.ts';
 import { serviceControl } from './services.ts';
+import { vacateControl } from './vacating.ts';
 import { VolumeControl } from './volumes.ts';
 
 /** Creates the control for a store. The loops (startManagerLoops) act on what it writes. */
@@ -30,5 +31,6 @@ export function createControl(options: ControlOptions): Control {
     ...rebalanceControl(options),
     volumes,
     drains: drainControl(options, volumes),
+    vacating: vacateControl(options),
   };
 }

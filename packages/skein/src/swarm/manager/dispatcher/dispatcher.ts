@@ -50,6 +50,7 @@ import { Overload } from './overload.ts';
 import { PolicyFeed } from './policy-feed.ts';
 import { changeOf, ServiceListFeed } from './service-list.ts';
 import { type RegisteredNode, SessionTable } from './sessions.ts';
+import { afterShutdown, followShutdown } from './shutdown.ts';
 import { StatusBatch } from './status-batch.ts';
 
 export interface DispatcherOptions {
@@ -207,19 +208,20 @@ export class Dispatcher {
   }
 
   #heartbeat(
-    { sessionId, restarting, unfit, dataPath, hasOnlyAssigned, images }: HeartbeatRequest,
+    { sessionId, restarting, shutdown, unfit, dataPath, hasOnlyAssigned, images }: HeartbeatRequest,
     values: ContextValues,
-  ): { period: Duration; patience?: Duration } {
+  ): { period: Duration; patience?: Duration; movingTasks: string[] } {
     this.#checkRunning();
     const { nodeId } = callerOf(values);
     if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
     const { dueMs, isPatient } = this.#sessions.heartbeat(nodeId, sessionId);
     if (restarting) this.#statuses.restarting(nodeId);
-    else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
+    else if (!shutdown) this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
     if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
     this.#options.orders?.take(nodeId, images);
     if (hasOnlyAssigned) this.#options.restoreWait?.cleared(nodeId);
-    return { period: durationFromMs(Math.round(dueMs)), ...this.#patience(isPatient) };
+    const movingTasks = followShutdown(this.#options.store, nodeId, shutdown, this.#options.clock.date());
+    return { period: durationFromMs(Math.round(dueMs)), movingTasks, ...this.#patience(isPatient) };
   }
 
   async *#session(request: SessionRequest, context: HandlerContext): AsyncGenerator<SessionMessage> {
@@ -346,7 +348,8 @@ export class Dispatcher {
     );
     const now = this.#options.clock.date();
     const checked = known.map(({ task, status }) => ({ taskId: task.id, status: checkedStatus(status, now) }));
-    for (const { taskId, status } of checked) this.#batch.add(taskId, status);
+    const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
+    for (const { taskId, status } of checked) this.#batch.add(taskId, afterShutdown(node, taskId, status));
     return {};
   }
 

@@ -95,7 +95,9 @@ export class NodeStatuses {
   ready(nodeId: string, address: string, description: NodeDescription | undefined): void {
     if (this.#expected.has(nodeId)) this.#lastReturn = this.#clock.elapsed();
     this.#cancel(nodeId);
-    this.#set(nodeId, { state: NodeStatus_State.READY, message: '', addr: address, hostAnswers: false }, description);
+    // A host that still shuts down repeats its announcement.
+    const status = { state: NodeStatus_State.READY, message: '', addr: address, hostAnswers: false, vacatedUntilMs: 0 };
+    this.#set(nodeId, status, description);
   }
 
   /**

@@ -1,3 +1,7 @@
 /** drain: empties a node for `skein node drain`, whether or not that command still runs. */
+
+export { startMs } from './arrival.ts';
 export { Drainer } from './drainer.ts';
+export { callOffHandover } from './handover.ts';
 export { beginDrain, givenUp, giveUpDrain, isDraining, Phase as DrainPhase } from './state.ts';
+export { callOffVacating, hasLapsed, planVacating, vacate } from './vacate.ts';

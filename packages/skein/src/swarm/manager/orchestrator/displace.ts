@@ -3,6 +3,7 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
+  UpdateConfig_UpdateOrder as Order,
   UpdateStatus_UpdateState as State,
   TaskState,
   UpdateStatusSchema,
@@ -17,6 +18,12 @@ export const isUpdating = ({ updateStatus }: Service): boolean =>
 export function isBehind(tx: ReadTransaction, service: Service): boolean {
   const running = tx.tasksByService(service.id).filter((task) => isWanted(task) && stateOf(task) === TaskState.RUNNING);
   return running.some((task) => isOutdated(tx, { ...service, displacedTasks: [] }, task));
+}
+
+/** @returns whether the service has no running task while one of them is replaced. */
+export function pausesService(tx: ReadTransaction, { id, spec }: Service): boolean {
+  const running = tx.tasksByService(id).filter((task) => isWanted(task) && stateOf(task) === TaskState.RUNNING);
+  return running.length <= 1 && spec?.update?.order !== Order.START_FIRST;
 }
 
 export function displaceTasks(

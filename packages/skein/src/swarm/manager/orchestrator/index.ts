@@ -4,11 +4,11 @@
  * scale, continue an update, and release tasks that were held back.
  */
 
-export { displaceTasks, isBehind, isUpdating } from './displace.ts';
+export { displaceTasks, isBehind, isUpdating, pausesService } from './displace.ts';
 export { Orchestrator } from './orchestrator.ts';
 export { OrphanKeeper, orphanTasks } from './orphans.ts';
 export { TaskReaper } from './reaper.ts';
 export { ReplacementLog } from './replacement-log.ts';
-export { stopTimeoutMs } from './restart.ts';
-export { isPresent } from './slots.ts';
+export { mayRestart, stopTimeoutMs } from './restart.ts';
+export { isPresent, slotKey, slotsOf } from './slots.ts';
 export { setUpdateStatus } from './update-status.ts';

@@ -40,7 +40,8 @@ export const availableFilter: Filter = {
   passes: (task, { node }) =>
     node.status?.state === NodeStatus_State.READY &&
     !isRestarting(node) &&
-    (isAttachment(task) || (node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE),
+    (isAttachment(task) ||
+      ((node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE && !node.status.vacatedUntilMs)),
   explain: (count) => `${nodes(count)} not available for new tasks`,
 };
 

@@ -317,7 +317,7 @@ test('rebalancing replaces as few tasks as needed, one at a time, and none with 
   assert.deepEqual(cluster.where(web).sort(), ['n1', 'n1', 'n2', 'n2', 'n3', 'n3']);
   assert.deepEqual([cluster.tasks(web).length, cluster.where(db)], [10, ['n1', 'n1']]);
   assert.equal(cluster.service(web).updateStatus?.state, UpdateStatus_UpdateState.COMPLETED);
-  assert.deepEqual(cluster.control.rebalance(['web'], false), { Tasks: [], Skipped: [] });
+  assert.deepEqual(cluster.control.rebalance(['web'], false), { Tasks: [], Skipped: [], IsQueued: false });
 });
 
 test('a rebalancing that fails pauses, and restores no earlier spec', async () => {
