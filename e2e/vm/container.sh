@@ -25,6 +25,9 @@ exec unshare --mount --pid --uts --ipc --cgroup --fork --kill-child --propagatio
   mount --bind ../data var/lib
   mount -t proc proc proc
   mount -t sysfs sysfs sys
+  # Each boot has an ID of its own, as with a kernel of its own.
+  cat /proc/sys/kernel/random/uuid >../boot_id
+  mount --bind ../boot_id proc/sys/kernel/random/boot_id
   # systemd adds files to /dev.
   mount -t tmpfs -o mode=755 tmpfs dev
   for device in null zero full random urandom tty fuse; do touch dev/$device; mount --bind /dev/$device dev/$device; done

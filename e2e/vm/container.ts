@@ -67,9 +67,14 @@ export class Container implements AsyncDisposable, Server {
   }
 
   async reboot(): Promise<void> {
-    const ended = once(this.#process ?? this.#never(), 'exit');
+    const booted = this.bootAfterShutdown();
     this.run('reboot').catch(() => undefined);
-    await ended;
+    await booted;
+  }
+
+  /** Waits until systemd has ended, and then does the firmware's part of a reboot. */
+  async bootAfterShutdown(signal?: AbortSignal): Promise<void> {
+    await once(this.#process ?? this.#never(), 'exit', signal && { signal });
     await this.#removeGroups();
     await this.boot();
   }

@@ -10,6 +10,7 @@ import { listGrants } from './grant-list.ts';
 import { grant, revoke } from './grants.ts';
 import { addHost, createCluster, type JoinOptions } from './join.ts';
 import { defaultSource } from './packages.ts';
+import { rebootCluster } from './reboot.ts';
 import { removeHost } from './remove.ts';
 import { upgradeCluster } from './upgrade.ts';
 
@@ -90,6 +91,17 @@ const upgrade = command(
     upgradeCluster(context, { ...joinOptions(flags), backup: flags.text('backup'), skip: flags.list('skip') }),
 );
 
+const reboot = command(
+  'reboot [OPTIONS] [ssh://HOST|NODE...]',
+  'Reboot all hosts, or the named ones, one after the other',
+  `
+  ${dryRunFlag}
+  --skip strings  Go on even if these checks of the doctor fail
+  `,
+  (context, flags, references) =>
+    rebootCluster(context, references, { isDryRun: flags.on('dry-run'), skip: flags.list('skip') }),
+);
+
 const grantCommand = command(
   'grant [OPTIONS] NAME PUBLIC_KEY_FILE',
   'Let an ssh key use the cluster with a limited role',
@@ -111,4 +123,4 @@ const revokeCommand = command(
   (context, _flags, [name = '']) => revoke(context, checkName(name)),
 );
 
-export const clusterCommands = [add, connect, create, grantCommand, grants, remove, revokeCommand, upgrade];
+export const clusterCommands = [add, connect, create, grantCommand, grants, reboot, remove, revokeCommand, upgrade];

@@ -4,26 +4,25 @@ import { dirname } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
 import type { DoctorReport } from '../../../observe/doctor/index.ts';
-import { sshLabel } from '../../client/managers.ts';
 import { settingsPath } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { readDiff } from '../defaults.ts';
 import { reportText } from '../doctor.ts';
 import { saveBackup } from '../swarm/backup.ts';
-import { readUnlockKey } from '../swarm/lock.ts';
 import { packageObstacles } from './checks.ts';
 import { Daemon } from './daemon.ts';
 import type { Package } from './deb.ts';
 import { install, packageDirectory } from './install.ts';
 import type { JoinOptions } from './join.ts';
-import { type Existing, lockedObstacle, nodeOf, readSwarm } from './join-plan.ts';
+import { type Existing, nodeOf, readSwarm } from './join-plan.ts';
+import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
 import { packageFor, packagesFor } from './packages.ts';
-import { announce, examine, failuresIn, HostLines, refuse, resumably, settledReport } from './report.ts';
-import { addressObstacle, isManager, nameOf, problemOf, sshOf, upgradeOrder } from './roles.ts';
+import { announce, examine, HostLines, resumably } from './report.ts';
+import { isManager, problemOf, upgradeOrder } from './roles.ts';
 import { teachManagers } from './saved-context.ts';
-import { allOf, Server } from './server.ts';
-import { type Surveyed, surveyAll } from './survey.ts';
+import { allOf } from './server.ts';
+import type { Surveyed } from './survey.ts';
 
 const backupMs = 30 * 60_000;
 
@@ -45,12 +44,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   using owner = new DisposableStack();
   const manager = owner.use(new Daemon(context.client.host, context));
   const known = upgradeOrder((await readSwarm(manager)).nodes);
-  refuse(known.filter((node) => !sshOf(node)).map(addressObstacle));
-  const hosts = await surveyAll(
-    context,
-    known.map((node) => owner.use(new Server(sshOf(node) ?? '', context))),
-  );
-  refuse(hosts.flatMap((host, index) => identityObstacles(host, known.slice(index, index + 1))));
+  const hosts = await surveyMembers(context, known, owner);
   const packages = await packagesFor(context, hosts, sources);
   // The survey has waited for the installation of an interrupted run.
   const existing = await readSwarm(manager);
@@ -113,33 +107,6 @@ async function finish(context: Context, manager: Daemon, { nodes }: Existing): P
   if (names) context.out.write(`New defaults are available: ${names}. See "${program} defaults diff".\n`);
 }
 
-function identityObstacles(host: Surveyed, expected: readonly SwarmNode[]): string[] {
-  const { server, facts } = host;
-  if (!facts.swarm) return [`the daemon of ${server.name} does not answer: see "systemctl status skein" there`];
-  if (facts.swarm.LocalNodeState === 'locked') return [lockedObstacle(host)];
-  if (nodeOf(host, expected)) return [];
-  return [`${server.url} is not the node ${expected.map(nameOf).join()}: correct its label ${sshLabel}, or remove it`];
-}
-
-function doctorObstacles(report: DoctorReport): string[] {
-  const checks = new Set(failuresIn(report).map(({ check }) => check));
-  if (checks.size === 0) return [];
-  return [
-    `the doctor does not pass. To upgrade regardless, add --skip ${[...checks].join()}\n${reportText(report).trim()}`,
-  ];
-}
-
-/** @returns an empty string without autolock. */
-async function unlockKeyOf(context: Context, { manager, swarm, nodes }: Existing): Promise<string> {
-  if (!swarm.Spec?.EncryptionConfig?.AutoLockManagers) return '';
-  const key = (await manager.ask((client) => client.get('/swarm/unlockkey'))).UnlockKey ?? '';
-  if (nodes.filter(isManager).length > 1) return key;
-  // After an interruption, nobody else could tell the key.
-  const needed = `the only manager will be locked: enter the key that "${program} swarm unlock-key" shows, and keep it`;
-  if ((await readUnlockKey(context, needed)) !== key) throw new CommandError(needed);
-  return key;
-}
-
 async function upgradeHost(
   context: Context,
   { server, node, deb }: Member,
@@ -163,19 +130,9 @@ async function upgradeHost(
     onWait: (text) => out.write(`${server.name}: installing: ${text}\n`),
   });
   out.write(`${server.name}: waiting until it is healthy\n`);
-  const failure = `${server.name} has not come back`;
-  await server.daemon.until(failure, async (client) => {
-    const { Swarm, ServerVersion } = await client.get('/info');
-    running = ServerVersion;
-    if (Swarm?.LocalNodeState === 'locked') await client.send('/swarm/unlock', { body: { UnlockKey: unlockKey } });
-    if (Swarm?.LocalNodeState !== 'active') return Swarm?.Error || `its node is ${Swarm?.LocalNodeState}`;
-    // A manager answers only when it has caught up with the others.
-    if (isManager(node)) await client.list('/nodes');
-    return undefined;
-  });
-  await untilAllAreHealthy(failure);
-  const report = await settledReport(context, witness, skip);
-  if (failuresIn(report).length > 0) throw new CommandError(`the doctor does not pass:\n${reportText(report).trim()}`);
+  running = await untilActive(server, node, unlockKey);
+  await untilAllAreHealthy(`${server.name} has not come back`);
+  const report = await passingReport(context, witness, skip);
   out.write(`${server.name}: upgraded\n`);
   return report;
 }
