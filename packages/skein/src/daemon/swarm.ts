@@ -130,7 +130,7 @@ export async function openSwarm(
       adoptDefaults: (release) => defaults.adopt(release),
       genericResources,
       runtime,
-      downloadImage: (image, signal) => downloads.download(image, signal),
+      downloadImage: (image, signal, report) => downloads.download(image, signal, report),
       pulls,
       isManager: manages,
       socketPath: (role) => serviceSocketPath(daemon.paths.execRoot, role),

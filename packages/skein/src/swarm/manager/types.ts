@@ -25,6 +25,7 @@ import type {
 import type {
   ClusterSpec,
   ConfigSpec,
+  ContainerSpec,
   NetworkSpec,
   NodeSpec,
   SecretSpec,
@@ -105,6 +106,8 @@ export interface Control {
   rebalance(references: readonly string[], isDryRun: boolean, oneAtATime?: boolean): Rebalancing;
   rebalanceProgress(): RebalanceProgress;
 
+  /** The images that a node has been told to fetch. Only the leader knows any. */
+  orderedImages(nodeId: string): ContainerSpec[];
   readonly volumes: VolumeRequests;
   readonly drains: DrainRequests;
   readonly vacating: VacateRequests;

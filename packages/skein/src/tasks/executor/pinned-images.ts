@@ -1,13 +1,14 @@
+import { PassThrough } from 'node:stream';
 import { errorText, SkeinError } from '../../base/index.ts';
 import type { ImagePin } from '../../base/swarmkit/gen/specs_pb.js';
 import { runsOnHost } from '../../runtime/container/index.ts';
-import type { ImageExchange } from '../../runtime/container/types.ts';
+import type { ImageExchange, PullProgress } from '../../runtime/container/types.ts';
 import { prefersOwnBuild } from '../../swarm/spec/index.ts';
 import type { PullSum } from './pull-progress.ts';
 import { TaskPulls } from './task-pulls.ts';
 
 /** Gets an image from the managers. @throws SkeinError that says why none of them gave it. */
-export type DownloadImage = (id: string, signal: AbortSignal) => Promise<void>;
+export type DownloadImage = (id: string, signal: AbortSignal, report: (line: PullProgress) => void) => Promise<void>;
 
 /** Provides the images of tasks that are pinned to an image on a manager. It never asks a registry. */
 export class PinnedImages {
@@ -20,8 +21,13 @@ export class PinnedImages {
     this.#images = images;
     this.#downloads = new TaskPulls({
       async *pull(id, { signal = new AbortController().signal }) {
-        await download(id, signal);
-        yield { status: 'Download complete' };
+        // BOUNDED by its reader, which never waits.
+        const lines = new PassThrough({ objectMode: true });
+        download(id, signal, (line) => lines.write(line)).then(
+          () => lines.end(),
+          (error: Error) => lines.destroy(error),
+        );
+        yield* lines;
       },
     });
   }

@@ -1,5 +1,6 @@
 /** Shared pulls between nodes with real certificates. `runtime/container/shared-pulls.host.test.ts` covers containerd. */
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
@@ -79,13 +80,15 @@ async function swarmOf(context: TestContext, image = name) {
       },
     };
     const options = { queries: node.queries, swarm: () => swarmAt(node), images, logger: silentLogger(), clock };
-    const [line] = await Array.fromAsync(new ClusterPulls(options).pull(image, { auth }));
+    const [line] = await Readable.from(new ClusterPulls(options).pull(image, { auth })).toArray();
     return line?.status;
   };
   serve(manager, healthy);
   serve(first, healthy);
   assert.equal(await pull(first), 'registry');
-  return { manager, first, second, cluster, clock, serve, pull, setLeader, setDefaults };
+  const allows = ({ nodeId }: TestNode, name: string): boolean =>
+    cluster.store.view((tx) => Boolean(entitlement(cluster.control, tx, nodeId, { name, login })));
+  return { manager, first, second, cluster, clock, allows, serve, pull, setLeader, setDefaults };
 }
 
 test('a node gets an image from another one, unless the swarm has no leader or earlier defaults', async (context) => {
@@ -118,9 +121,18 @@ test('a source serves only a node whose task names the image with the same login
 });
 
 test('a tag gives the right to the digests of its own repository', async (context) => {
-  const { cluster, second } = await swarmOf(context, 'example.org/app:v1');
-  const allows = (name: string) => cluster.store.view((tx) => Boolean(entitlement(tx, second.nodeId, { name, login })));
-  assert.deepEqual([name, name.replace('app', 'app2')].map(allows), [true, false]);
+  const { second, allows } = await swarmOf(context, 'example.org/app:v1');
+  assert.deepEqual([allows(second, name), allows(second, name.replace('app', 'app2'))], [true, false]);
+});
+
+test("the leader's order gives the right to an image, for as long as it lasts", async (context) => {
+  const { cluster, manager, allows } = await swarmOf(context);
+  const [service] = cluster.store.view((tx) => tx.list('service'));
+  {
+    using _order = cluster.orders.keep(manager.nodeId, service ?? assert.fail());
+    assert.equal(allows(manager, name), true);
+  }
+  assert.equal(allows(manager, name), false);
 });
 
 const faults: Readonly<Record<string, Partial<BlobSource>>> = {

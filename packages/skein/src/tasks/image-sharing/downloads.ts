@@ -9,7 +9,7 @@ import {
   SkeinError,
   systemClock,
 } from '../../base/index.ts';
-import type { ImageBlob, ImageExchange } from '../../runtime/container/index.ts';
+import type { ImageBlob, ImageExchange, PullProgress } from '../../runtime/container/index.ts';
 import type { NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
 import { BlobReader } from './blob-reader.ts';
 import { frames, imageChannel, offerShape } from './protocol.ts';
@@ -29,6 +29,8 @@ export interface ImageDownloadsOptions {
   readonly clock?: Clock;
 }
 
+type Report = (line: PullProgress) => void;
+
 interface Failure {
   readonly error: unknown;
   readonly code: string;
@@ -46,7 +48,7 @@ export class ImageDownloads {
   }
 
   /** Resolves when this host has the image. @throws SkeinError with what each manager said. */
-  async download(id: string, signal: AbortSignal): Promise<void> {
+  async download(id: string, signal: AbortSignal, report: Report = () => {}): Promise<void> {
     const { managers, clock = systemClock } = this.#options;
     const failures = new Map<string, Failure>();
     const isWorthAsking = (nodeId: string): boolean => {
@@ -58,7 +60,7 @@ export class ImageDownloads {
       if (failures.size > 0) await delay(clock, retryMs.steady, signal);
       for (const nodeId of left) {
         try {
-          return await this.#turns.run('', () => this.#transfer(nodeId, id, signal));
+          return await this.#turns.run('', () => this.#transfer(nodeId, id, signal, report));
         } catch (error) {
           signal.throwIfAborted();
           const code = error instanceof SkeinError ? error.code : 'Unknown';
@@ -70,13 +72,13 @@ export class ImageDownloads {
     throw this.#explain(id, failures);
   }
 
-  async #transfer(nodeId: string, id: string, signal: AbortSignal): Promise<void> {
+  async #transfer(nodeId: string, id: string, signal: AbortSignal, report: Report): Promise<void> {
     const { queries, images, logger } = this.#options;
     using channel = await queries.open(nodeId, imageChannel, id, signal);
     const offer = await channel.expectJson(frames.offer, offerShape);
     const blobs = new BlobReader(channel);
     try {
-      const source = { ...offer, read: (blob: ImageBlob) => blobs.read(blob) };
+      const source = { ...offer, read: (blob: ImageBlob) => reported(blob, blobs.read(blob), report) };
       const bytes = await images.receive(id, source, signal, () => channel[Symbol.dispose]());
       logger.info({ image: id, manager: nodeId, bytes }, 'received an image from a manager');
     } catch (error) {
@@ -99,5 +101,18 @@ export class ImageDownloads {
     return reasons.length === 0
       ? new SkeinError('NotFound', `no manager has ${id}: build or load it on a manager, and update the service`)
       : new SkeinError('Unavailable', reasons.join('; '));
+  }
+}
+
+async function* reported(
+  { digest: id, size: total }: ImageBlob,
+  chunks: AsyncIterable<Uint8Array>,
+  report: Report,
+): AsyncGenerator<Uint8Array> {
+  let current = 0;
+  for await (const chunk of chunks) {
+    current += chunk.length;
+    report({ status: 'Downloading', id, progressDetail: { current, total } });
+    yield chunk;
   }
 }

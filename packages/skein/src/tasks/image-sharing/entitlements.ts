@@ -11,7 +11,7 @@ import {
   type RegistryAuth,
   repositoryName,
 } from '../../runtime/container/index.ts';
-import { hasDefault, isAlive, isWanted } from '../../swarm/manager/index.ts';
+import { type Control, hasDefault, isAlive, isWanted } from '../../swarm/manager/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import { answerAsLeader, askLeader, type LeaderOptions } from './ask-leader.ts';
 import { accessQuestion, accessShape, type WantedImage } from './protocol.ts';
@@ -20,15 +20,21 @@ export const containerOf = ({ spec }: Task): ContainerSpec | undefined =>
   spec?.runtime.case === 'container' ? spec.runtime.value : undefined;
 
 /** @returns the specs whose images a node may get. */
-function entitledSpecs(tx: ReadTransaction, nodeId: string): ContainerSpec[] {
-  const tasks = tx.get('node', nodeId) ? tx.tasksByNode(nodeId) : [];
-  return tasks.filter((task) => isWanted(task) && isAlive(task)).flatMap((task) => containerOf(task) ?? []);
+function entitledSpecs(control: Control, tx: ReadTransaction, nodeId: string): ContainerSpec[] {
+  if (!tx.get('node', nodeId)) return [];
+  const tasks = tx.tasksByNode(nodeId).filter((task) => isWanted(task) && isAlive(task));
+  return [...tasks.flatMap((task) => containerOf(task) ?? []), ...control.orderedImages(nodeId)];
 }
 
 /** @returns the spec that gives a node the right to an image. */
-export function entitlement(tx: ReadTransaction, nodeId: string, image: WantedImage): ContainerSpec | undefined {
+export function entitlement(
+  control: Control,
+  tx: ReadTransaction,
+  nodeId: string,
+  image: WantedImage,
+): ContainerSpec | undefined {
   if ('name' in image && !hasDefault(tx, 'shared-pulls')) return undefined;
-  return entitledSpecs(tx, nodeId).find((spec) => {
+  return entitledSpecs(control, tx, nodeId).find((spec) => {
     if ('id' in image) return spec.imagePin?.id === image.id;
     const reference = ignoring(['InvalidArgument'], () => parseReference(spec.image));
     if (reference === undefined || spec.imagePin) return false;
@@ -49,7 +55,7 @@ export function loginOf(image: string, auth: RegistryAuth = {}): string {
 export function answerAccess(options: LeaderOptions): void {
   answerAsLeader(options, accessQuestion, (tx, request) => {
     const { nodeId, image } = accessShape.parse(request);
-    return entitlement(tx, nodeId, image) !== undefined;
+    return entitlement(options.swarm.control(), tx, nodeId, image) !== undefined;
   });
 }
 
@@ -61,7 +67,8 @@ export async function requireEntitlement(
   signal: AbortSignal,
 ): Promise<void> {
   const { swarm } = options;
-  const isInStore = (): boolean => swarm.control().store.view((tx) => entitlement(tx, nodeId, image) !== undefined);
+  const isInStore = (): boolean =>
+    swarm.control().store.view((tx) => entitlement(swarm.control(), tx, nodeId, image) !== undefined);
   if (swarm.status().controlAvailable) {
     if (isInStore()) return;
     // The node may have heard of its task before this manager, and a leader of an earlier release would not answer.

@@ -1,4 +1,4 @@
-/** A manager's side: tells other managers about its images, and gives an image to a node that has a task for it. */
+/** A manager's side: tells other managers about its images, and gives an image to a node that has a task or an order for it. */
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import type { ImageExchange } from '../../runtime/container/index.ts';

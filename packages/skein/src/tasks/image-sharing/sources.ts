@@ -80,7 +80,7 @@ export function answerSources(options: LeaderOptions): void {
   const sources = new PullSources();
   answerAsLeader(options, sourceQuestion, (tx, request, { nodeId }) => {
     const { image, failed } = sourceShape.parse(request);
-    const spec = entitlement(tx, nodeId, image);
+    const spec = entitlement(options.swarm.control(), tx, nodeId, image);
     if (spec === undefined) return null;
     const platformOf = (id: string) => tx.get('node', id)?.description?.platform?.architecture;
     const platform = platformOf(nodeId);

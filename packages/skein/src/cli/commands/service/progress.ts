@@ -146,9 +146,9 @@ class Watch {
   }
 
   /** An update says in the status of the old task what it waits for. */
-  async #showAwaited({ ID = '', UpdateStatus }: Service): Promise<void> {
+  async #showAwaited({ ID, UpdateStatus }: Service): Promise<void> {
     if (!['updating', 'rollback_started'].includes(UpdateStatus?.State ?? '')) return;
-    const filters = filterQuery([], { service: [ID], 'desired-state': ['running'] });
+    const filters = filterQuery([], { service: [ID ?? ''], 'desired-state': ['running'] });
     const awaited = awaitedBy(await this.#context.client.list('/tasks', { query: { filters } }));
     if (awaited !== this.#awaited) this.#board.show('waiting', awaited ?? 'done');
     this.#awaited = awaited;

@@ -26,6 +26,7 @@ export function createControl(options: ControlOptions): Control {
     ...networkLabelControl(options),
     ...serviceControl(options),
     findTask: (reference) => options.store.view((tx) => find(tx, 'task', reference)),
+    orderedImages: (nodeId) => options.orders?.of(nodeId).flatMap(({ container }) => container ?? []) ?? [],
     ...secretControl(options),
     ...configControl(options),
     ...rebalanceControl(options),

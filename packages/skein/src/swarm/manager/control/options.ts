@@ -4,6 +4,7 @@ import type { NodeVolumes } from '../../rpc/index.ts';
 import type { Store } from '../../store/index.ts';
 import type { LocalRoute, Quarantine } from '../allocator/index.ts';
 import type { DataPathChanger } from '../data-path/index.ts';
+import type { ImageOrders } from '../image-orders.ts';
 
 /** Everything that the control needs from the manager. */
 export interface ControlOptions {
@@ -20,6 +21,8 @@ export interface ControlOptions {
   readonly copied?: ((move: string) => number) | undefined;
   /** Only on the leader. */
   readonly dataPath?: Pick<DataPathChanger, 'awaited'> | undefined;
+  /** Only on the leader. */
+  readonly orders?: Pick<ImageOrders, 'of'> | undefined;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
 }

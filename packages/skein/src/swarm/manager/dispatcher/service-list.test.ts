@@ -69,7 +69,7 @@ test('no task is expected after two false starts, until the service changes', as
   fail(true);
   assert.equal(listed()?.expectsTask, false);
   cluster.update(id, (spec) => setImage(spec, 'web:2'));
-  cluster.run(100);
+  cluster.run(1_000);
   assert.equal(listed()?.expectsTask, true);
 });
 

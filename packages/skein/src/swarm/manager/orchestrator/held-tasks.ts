@@ -34,7 +34,9 @@ export class HeldTasks {
   /** @returns whether an update or a rebalancing may stop the task. */
   beforeUpdate(task: Task): Readiness {
     const leaves = this.#service.displacedTasks.includes(task.id);
-    const readiness = this.#preparation.successors.prepare(this.#tx, this.#service, task, { leaves });
+    // A rebalancing wants the best node, and a host that shuts down the quickest.
+    const preferred = this.#tx.get('node', task.nodeId)?.status?.vacatedUntilMs ? this.spareOf(task) : undefined;
+    const readiness = this.#preparation.successors.prepare(this.#tx, this.#service, task, { leaves, preferred });
     if (readiness.is === 'waiting') this.#hold(task, readiness.text, readiness.againMs);
     return readiness;
   }

@@ -91,7 +91,8 @@ export class TestCluster implements AsyncDisposable {
     [this.orders, this.successors] = [orders, successors];
     loops.use(startManagerLoops({ ...context, localRoutes, quarantine, survey, orders, successors }));
     this.mover = survey && loops.use(new Mover(context, nodeVolumes, survey, successors));
-    return { control: createControl({ store, logger, localRoutes, quarantine, now: () => clock.date() }), loops };
+    const control = createControl({ store, logger, localRoutes, quarantine, orders, now: () => clock.date() });
+    return { control, loops };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -219,12 +219,13 @@ export class Mover implements Disposable {
     const { store, clock } = this.#context;
     for (;;) {
       const states = store.view((tx) => {
-        if (tx.get('node', to)?.status?.state === NodeStatus_State.DOWN)
-          throw new SkeinError('Unavailable', `${nodeName(tx, to)} is down`);
-        return tasksUsing(tx, from, volumes).flatMap((task) => {
+        const all = tasksUsing(tx, from, volumes).flatMap((task) => {
           const service = tx.get('service', task.serviceId);
           return service ? this.#successors.fetch(tx, service, task, to) : [];
         });
+        if (all.some(({ is }) => is === 'waiting') && tx.get('node', to)?.status?.state === NodeStatus_State.DOWN)
+          throw new SkeinError('Unavailable', `${nodeName(tx, to)} is down`);
+        return all;
       });
       const refusal = states.find((each) => each.is === 'refused');
       if (refusal) throw new SkeinError('NotFound', refusal.text);
