@@ -27,6 +27,10 @@ const ratio =
   (over: Figure, under: Figure): Value =>
   (results) =>
     ratioOf(results, over, under);
+const excess =
+  (measure: string, base: string): Value =>
+  (results) =>
+    figure(measure)(results) - figure(base)(results);
 const overBare = (measure: string): Value => ratio(of(measure), of(measure, 'bare'));
 const overRelease = (measure: string): Value => ratio(of(measure), of(measure, 'skein-0.2.0'));
 const uncached = (measure: string): Value => ratio(of(measure, 'skein-uncached'), of(measure, 'bare'));
@@ -154,6 +158,14 @@ export const goals: readonly Goal[] = [
   ...['pull', 'pull.slow', 'load', 'cp.in', 'cp.out', 'exec.in', 'exec.out', 'exec', 'log.read'].map((step) =>
     goal(`time of ${step}, Skein ÷ dockerd`, overDocker(`everyday.${step}`), '≤', 1, ''),
   ),
+  goal(
+    'pause in an update to 300 MB, beyond that of --force',
+    excess('successor.image', 'successor.force'),
+    '≤',
+    1,
+    's',
+  ),
+  goal('failover with the registry off ÷ on', ratio(of('successor.off'), of('successor.on')), '≤', 1, ''),
   goal('bytes from the registry ÷ image, five nodes at once', figure('pulls.together'), '≤', 1.2, ''),
   goal('bytes from the registry ÷ image, five nodes in turn', figure('pulls.apart'), '≤', 1.2, ''),
   goal('slowest answer of the API during transfers', figure('everyday.answer'), '≤', 100, 'ms'),

@@ -5,6 +5,7 @@ import { everyday } from '../sections/everyday.ts';
 import { sections } from '../sections/index.ts';
 import { ordinary } from '../sections/ordinary.ts';
 import { pulls } from '../sections/pulls.ts';
+import { successor } from '../sections/successor.ts';
 import { layOut, measureTable, ratioText, resultTable } from './tables.ts';
 
 const published: readonly Contestant[] = ['skein', 'dockerd', 'bare'];
@@ -79,6 +80,12 @@ export function figures(run: Run, picture: string): string {
     measureTable(run, 'markdown', engineRows, published),
     ...(ordinary.name in run.sections
       ? ['## An ordinary service', measureTable(run, 'markdown', Object.keys(ordinary.measures), published)]
+      : []),
+    ...(successor.name in run.sections
+      ? [
+          '## A successor that needs an image',
+          measureTable(run, 'markdown', Object.keys(successor.measures), published),
+        ]
       : []),
     ...(pulls.name in run.sections
       ? ['## One image on five nodes', measureTable(run, 'markdown', Object.keys(pulls.measures), published)]

@@ -15,6 +15,7 @@ import { policy } from './policy.ts';
 import { pulls } from './pulls.ts';
 import { scale } from './scale.ts';
 import { start } from './start.ts';
+import { successor } from './successor.ts';
 import { traffic } from './traffic.ts';
 import { vip } from './vip.ts';
 
@@ -31,6 +32,7 @@ export const sections: readonly Section[] = [
   vip,
   ordinary,
   pulls,
+  successor,
   managers,
   cluster,
   doctor,

@@ -1,24 +1,13 @@
 /** Measures the clients of an ordinary service in an update, a crash and a lost host. It has one replica and no health check. */
-import { on } from 'node:events';
 import { uptime } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Call, callingNotice } from '../../e2e/support/callers.ts';
-import { end, finished, spawnOwned } from '../probe.ts';
+import type { Call } from '../../e2e/support/callers.ts';
 import { median } from '../results.ts';
+import { afterMs, call, longestPauseMs, server, startSeconds } from '../stage/clients.ts';
 import { type Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
 const network = 'bench-ordinary';
-const program = join(import.meta.dirname, '../../e2e/support/callers.ts');
-const startSeconds = 5;
-/** The page has the time at which the server began to listen, in seconds since boot. The shell ends on the stop signal. */
-const server = `trap "exit 0" TERM
-  (sleep ${startSeconds}; cut -d" " -f1 /proc/uptime >/tmp/index.html; exec httpd -f -h /tmp) & wait`;
-/** The clients go on for so long after the new task should listen. */
-const afterMs = 2000;
-/** A request that is still open so long after that has failed. One to a dead address could hang for minutes. */
-const graceMs = 3000;
 const firstPort = 8080;
 
 const events = { update: 'update', crash: 'crash', host: 'lost host' } as const;
@@ -154,22 +143,6 @@ class Scene {
   }
 }
 
-/** Starts a client, and waits for its first answer. @returns a function that stops it, and waits for its open calls. */
-async function call(running: AsyncDisposableStack, namespace: string, target: string): Promise<() => Promise<Call[]>> {
-  const child = spawnOwned(['nsenter', `--net=${namespace}`, process.execPath, program, 'repeat', target]);
-  running.defer(() => end(child));
-  const output = finished(child, `the client of ${target}`);
-  const isCalling = async (): Promise<void> => {
-    for await (const [text] of on(child.stderr, 'data')) if (String(text).includes(callingNotice)) return;
-  };
-  await Promise.race([output, isCalling()]);
-  return async () => {
-    child.kill('SIGTERM');
-    const timer = setTimeout(() => child.kill('SIGINT'), graceMs);
-    return JSON.parse(await output.finally(() => clearTimeout(timer))) as Call[];
-  };
-}
-
 /** @returns when the task that answered began to listen, in milliseconds since 1970 and to 10 ms. NaN without an answer. */
 const readyAt = (answered: Call | undefined): number => Date.now() + (Number(answered?.answer) - uptime()) * 1000;
 
@@ -190,10 +163,4 @@ function summary(calls: readonly Call[]): string {
       ? `; ${delays.length} waited: answered ${middle} ms after the task listened, at most ${most}`
       : '')
   );
-}
-
-/** The longest time between two answers. */
-function longestPauseMs(calls: readonly Call[]): number {
-  const times = calls.flatMap(({ error, ended }) => (error ? [] : ended)).sort((a, b) => a - b);
-  return Math.max(...times.map((time, index) => time - (times[index - 1] ?? time)));
 }

@@ -194,10 +194,12 @@ export class Swarm implements AsyncDisposable {
   }
 
   /** Like `docker service update --force`. */
-  async forceUpdate(name: string): Promise<void> {
-    type Service = { Version: { Index: number }; Spec: { TaskTemplate: { ForceUpdate?: number } } };
+  async forceUpdate(name: string, image?: string): Promise<void> {
+    type Template = { ForceUpdate?: number; ContainerSpec: { Image: string } };
+    type Service = { Version: { Index: number }; Spec: { TaskTemplate: Template } };
     const { Version, Spec } = await this.call<Service>('node1', 'GET', `/services/${name}`);
     const TaskTemplate = { ...Spec.TaskTemplate, ForceUpdate: (Spec.TaskTemplate.ForceUpdate ?? 0) + 1 };
+    if (image) TaskTemplate.ContainerSpec.Image = image;
     await this.call('node1', 'POST', `/services/${name}/update?version=${Version.Index}`, { ...Spec, TaskTemplate });
   }
 
@@ -228,11 +230,11 @@ export class Swarm implements AsyncDisposable {
   }
 
   /** Waits until the only task of a service runs. @param former the ID of a task that does not count. */
-  async soleTask(service: string, network: string, former?: string): Promise<RunningTask> {
+  async soleTask(service: string, network: string, former?: string, timeoutMs = readyTimeoutMs): Promise<RunningTask> {
     const runs = ({ ID, DesiredState, Status }: Task): boolean =>
       ID !== former && DesiredState === 'running' && Status.State === 'running';
     const find = async () => (await this.tasks(service)).find(runs);
-    const { ID, NodeID, Status } = await eventually(`${this.engine}: a task of ${service} runs`, find, readyTimeoutMs);
+    const { ID, NodeID, Status } = await eventually(`${this.engine}: a task of ${service} runs`, find, timeoutMs);
     const { Description } = await this.call<{ Description: { Hostname: string } }>('node1', 'GET', `/nodes/${NodeID}`);
     const member = await this.member(Description.Hostname, Status.ContainerStatus?.ContainerID ?? '', network);
     return { id: ID, node: NodeID, member };
