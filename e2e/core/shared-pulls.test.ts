@@ -14,7 +14,7 @@ import { logIn, ownRegistry } from '../support/login-spy.ts';
 const hosts = ['node1', 'node2', 'node3'];
 
 test('one pull for the cluster', async (t) => {
-  await using cluster = await Cluster.start('ly-pulls', hosts.length, { managers: 1, image: false });
+  await using cluster = await Cluster.start('pulls', hosts.length, { managers: 1, image: false });
   await using registry = await CountedRegistry.start(cluster, hosts);
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-layers-'));
   const engines = new Engines(cluster, []);
@@ -95,7 +95,11 @@ test('one pull for the cluster', async (t) => {
       await running(service).finally(() =>
         signal === 'SIGSTOP' ? process.kill(pid, 'SIGCONT') : engines.start('node2'),
       );
-      t.diagnostic(log().match(new RegExp(`.*/${service}@.*`, 'g'))?.join('\n') ?? '');
+      t.diagnostic(
+        log()
+          .match(new RegExp(`.*/${service}@.*`, 'g'))
+          ?.join('\n') ?? '',
+      );
       assert.match(log(), new RegExp(`/${service}@.*could not get an image from another node`));
       await running(`${service}-source`);
       await eventually('the nodes are back', () => shell('node1', `${skeinBinary} doctor`), 60_000);

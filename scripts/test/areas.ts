@@ -61,12 +61,14 @@ export const areas: Readonly<Record<string, Area>> = {
     sources:
       skein(`runtime/build/ runtime/buildkit/ runtime/images/ runtime/registry/ tasks/image-sharing/ tasks/disk-cleaner.ts
       api/routes/build api/routes/images.ts cli/commands/build.ts cli/commands/image.ts cli/commands/login.ts`),
-    tests: words(`core/classic-builder core/compose-project core/laptop core/shared-pulls dockerd/clients dockerd/image-requests
+    tests:
+      words(`core/classic-builder core/compose-project core/laptop core/shared-pulls dockerd/clients dockerd/image-requests
       dockerd/migration-objects failures/disk failures/tasks upgrade/from- vm/kernel vm/power-install vm/tutorial`),
   },
   tasks: {
     sources: skein(`tasks/ swarm/agent/ swarm/spec/ swarm/template/ swarm/manager/ cli/commands/service/`),
     tests: words(`core/lifecycle core/swarm core/compose-project core/plugins dockerd/clients dockerd/compose-runs
+      core/shared-pulls core/image-first vm/cluster-reboot
       dockerd/interop- faults/application faults/backups-guide faults/database faults/dead-daemon faults/leftovers
       faults/managers faults/many-containers faults/nemesis. faults/real-stack faults/state failures/healthy failures/tasks
       faults/waiting upgrade/defaults upgrade/from-`),

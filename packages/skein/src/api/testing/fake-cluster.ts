@@ -57,6 +57,7 @@ export class FakeControl {
       changeNetwork: () => '',
       dataPathChange: () => ({ change: undefined, awaited: [] }),
       unlockKey: () => '',
+      orderedImages: () => [],
       rebalance: () => ({ Tasks: [], Skipped: [], IsQueued: false }),
       rebalanceProgress: () => ({ Left: [], Error: '' }),
       vacating: partOf({}),

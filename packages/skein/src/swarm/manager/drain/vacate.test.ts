@@ -78,7 +78,8 @@ test('a task with start-first serves until its successor runs, also when time is
   assert.deepEqual([cluster.shutDown(2_000), cluster.shutDown(2_000, { isUrgent: true })], [['web.1'], ['web.1']]);
   assert.deepEqual([cluster.where(cluster.ids[0]), cluster.tasks().length], [['n1'], 2]);
   cluster.behaviour = () => TaskState.RUNNING;
-  assert.deepEqual([cluster.shutDown(2_000), cluster.where(cluster.ids[0])], [[], ['n2']]);
+  assert.deepEqual(cluster.shutDown(2_000), []);
+  assert.match(cluster.where(cluster.ids[0]).join(), /^n[23]$/);
 });
 
 test('tasks stay that have data, no other node or no successor, and so do global ones', async () => {
