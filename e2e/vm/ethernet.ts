@@ -101,7 +101,8 @@ export class Ethernet implements AsyncDisposable {
       name,
       up: true,
       master: bridge,
-      peer: { name: 'eth0', up: true, namespace },
+      // With another MAC address after a reboot, the neighbours would not reach the machine for half a minute.
+      peer: { name: 'eth0', up: true, namespace, mac: `02:99:00:00:00:${address.split('.')[3]?.padStart(2, '0')}` },
     });
     own.addresses.add({ index: own.links.get('eth0')?.index ?? 0, address, prefixLength: 24 });
     return path;
