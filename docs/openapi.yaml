@@ -4636,6 +4636,9 @@ components:
         isRefused:
           description: The update is paused because no new task could start.
           type: boolean
+        awaited:
+          description: Why a task that should be replaced still runs.
+          type: string
         isUpToDate:
           description: All its tasks have the spec of that update.
           type: boolean

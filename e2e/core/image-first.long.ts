@@ -29,7 +29,7 @@ test('nothing stops until its successor can start', { timeout: 900_000 }, async 
         const format = "'{{.ID}} {{.Node}} {{.CurrentState}}'";
         const line = await shell(`docker service ps ${service} -f desired-state=running --format ${format}`);
         const [, id, host] = /^(\S+) (\S+) Running/.exec(line) ?? [];
-        return id && host && { id, host };
+        return id && host ? { id, host } : undefined;
       },
       60_000,
     );
@@ -42,10 +42,11 @@ test('nothing stops until its successor can start', { timeout: 900_000 }, async 
     for (const command of ['$skein', 'docker'])
       for (const [change, cause] of [
         [`--image ${ownRegistry}/app:lastest`, /app:lastest.*(not found|unknown)/],
-        [`--image ${secret}`, /no basic auth credentials/],
-        ['--constraint-add node.labels.disk==ssd', /constraints/],
+        [`--image ${secret}`, /no basic auth credentials.*--with-registry-auth/],
+        ['--constraint-add node.labels.disk==ssd', /constraints.*node.labels.disk==ssd/],
       ] as const) {
         assert.match(await failing(`${command} service update ${change} app`), cause);
+        assert.match(await shell('$skein service ps app 2>&1'), cause);
         await shell(`${command} service rollback -q app`);
         assert.deepEqual(await taskOf('app'), before);
       }
@@ -55,13 +56,15 @@ test('nothing stops until its successor can start', { timeout: 900_000 }, async 
     const before = await taskOf('app');
     const [slow, next] = [await registry.add('slow', [20e6]), await registry.add('private/next', [1e5])];
     registry.bytesPerSecond = 2e5;
-    await shell(`docker service update -d --no-resolve-image --image ${slow.name} app`);
+    const replaced = failing(`$skein service update -q --no-resolve-image --image ${slow.name} app`);
     const showsBytes = async () =>
       /is pulling \S+: [\d.]+[kM]B of 20MB/.test(await shell('docker service ps --no-trunc app'));
     await eventually('service ps shows the pull', showsBytes, 30_000);
+    assert.match(await shell('$skein doctor --only services'), /a task of app waits for its successor/);
     assert.deepEqual(await taskOf('app'), before);
     await shell(`${logIn}; $skein service update -q --with-registry-auth --image ${next.name} app`);
     registry.bytesPerSecond = Number.POSITIVE_INFINITY;
+    assert.match(await replaced, /a later update of the service has replaced this one/);
     assert.match(await shell("docker service ps app -f desired-state=running --format '{{.Image}}'"), /private\/next/);
   });
 

@@ -104,7 +104,12 @@ export class CountedRegistry implements AsyncDisposable {
   }
 
   /** @returns the answer's location. */
-  async #send(method: string, path: string, body?: Buffer | string, type = 'application/octet-stream'): Promise<string> {
+  async #send(
+    method: string,
+    path: string,
+    body?: Buffer | string,
+    type = 'application/octet-stream',
+  ): Promise<string> {
     const sent = request({ socketPath: this.#socket, method, path, headers: { 'content-type': type } }).end(body);
     const [answer] = (await once(sent, 'response')) as [IncomingMessage];
     const text = (await answer.toArray()).join('');

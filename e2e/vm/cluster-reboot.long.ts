@@ -44,10 +44,12 @@ async function clusterOf(ethernet: Ethernet, count: number, context: TestContext
     const boots = servers.map((server) =>
       server.bootAfterShutdown(done.signal).catch((error: unknown) => assert.ok(done.signal.aborted, String(error))),
     );
-    await work().finally(() => {
+    try {
+      await work();
+    } finally {
       done.abort();
-      return Promise.all(boots);
-    });
+      await Promise.all(boots);
+    }
   }
 
   /** Calls to a server do not count from the start of its shutdown until the port answers after the boot. */

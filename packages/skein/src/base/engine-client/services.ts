@@ -1,5 +1,5 @@
 /** Changes services, for the `service` commands and for deployments. */
-import type { CallOptions, EngineClient, ServiceSpec } from '../engine-api/index.ts';
+import type { CallOptions, EngineClient, Service, ServiceSpec } from '../engine-api/index.ts';
 import { beginUpdate, type UpdateOptions } from './conflicts.ts';
 
 export interface ServiceUpdate {
@@ -25,4 +25,19 @@ export async function beginServiceUpdate(
       return answer.Warnings ?? [];
     },
   };
+}
+
+/** Notices that another client has changed the tasks of a service while a command waits for its own change. */
+export class LaterChanges {
+  /** By service ID. BOUNDED by the services of the command. */
+  readonly #templates = new Map<Service['ID'], string>();
+
+  /** The first call for a service tells the command's own change. @returns why the wait is over, if it is. */
+  check({ ID, Spec, UpdateStatus }: Service): string | undefined {
+    const [own, template] = [this.#templates.get(ID), JSON.stringify(Spec?.TaskTemplate)];
+    if (own !== undefined && own !== template && !UpdateStatus?.State?.startsWith('rollback'))
+      return 'a later update of the service has replaced this one';
+    this.#templates.set(ID, template);
+    return undefined;
+  }
 }

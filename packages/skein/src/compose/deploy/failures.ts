@@ -8,6 +8,7 @@ import type { Service, Task } from '../../base/engine-api/index.ts';
 import { demultiplex } from '../../base/engine-client/demultiplex.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
 import { isOfLatestRun, isTerminal, stateOf } from '../../base/engine-client/progress.ts';
+import { LaterChanges } from '../../base/engine-client/services.ts';
 import { errorText, printable } from '../../base/index.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { isJob, modeOf } from './changes.ts';
@@ -72,6 +73,8 @@ export class Failures {
   /** The latest failed task, by service ID. */
   readonly #latest = new Map<Service['ID'], Task>();
 
+  readonly #later = new LaterChanges();
+
   private constructor(target: Target, patienceMs: number, timeoutMs: number, known: Set<Task['ID']>) {
     this.#target = target;
     this.#patienceMs = patienceMs;
@@ -92,6 +95,8 @@ export class Failures {
   /** Waits for one service after the other, as docker does. @throws CommandError that names those that failed. */
   async waitForAll(ids: readonly string[]): Promise<void> {
     const errors: string[] = [];
+    for (const service of await labelled(this.#target.client, '/services', this.#target.stack))
+      this.#later.check(service);
     for (const id of ids) {
       try {
         await this.#target.reporter.follow(id, (service) => this.#observe(service));
@@ -114,6 +119,8 @@ export class Failures {
   async check(service: Service, tasks: readonly Task[]): Promise<string | undefined> {
     // A deployment does not run a scheduled job.
     if (service.ScheduleStatus) return undefined;
+    const replaced = this.#later.check(service);
+    if (replaced) return replaced;
     const failed = presentTasks(service, tasks).filter((task) => hasFailed(task) || isRepeated(service, task, tasks));
     let problem: string | undefined;
     for (const task of failed.filter(({ ID }) => !this.#known.has(ID))) {

@@ -436,6 +436,8 @@ export type ReplicaFacts = {
   readonly pausedUpdate?: string;
   /** The update is paused because no new task could start. */
   readonly isRefused?: boolean;
+  /** Why a task that should be replaced still runs. */
+  readonly awaited?: string;
   /** All its tasks have the spec of that update. */
   readonly isUpToDate?: boolean;
   /** For each task that ran when its node went down, and has no successor that runs: that node's ID. */

@@ -1,7 +1,7 @@
 /** Whether a service has its tasks, from the manager's store. Pure. */
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { evidenceIn, lostText, memoryLimitIn } from '../../base/containers/evidence.ts';
-import { stepWaitIn, withoutSuccessorWait } from '../../base/containers/task-waits.ts';
+import { stepWaitIn, successorWaitIn, withoutSuccessorWait } from '../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   RestartPolicy_RestartCondition,
@@ -73,6 +73,7 @@ export function replicasOf(
     .filter((_, index) => slots[index]?.state === 'missing')
     .flatMap((history) => history.find((task) => isWanted(task) && stateOf(task) === TaskState.RUNNING)?.nodeId ?? []);
   const isUpToDate = present.filter(isWanted).every((task) => task.specVersion?.index === service.specVersion?.index);
+  const [awaited] = present.filter(isWanted).flatMap(({ status }) => successorWaitIn(status?.err ?? '') ?? []);
   return {
     wanted: Math.max(0, all - count('done')),
     running: count('running'),
@@ -86,6 +87,7 @@ export function replicasOf(
     ...(mode.case === 'global' && all === 0 && !isNew && { hasNoNode: true }),
     ...(isPaused && { pausedUpdate: message, isUpToDate }),
     ...(isPaused && isRefused && { isRefused }),
+    ...(awaited && { awaited }),
     ...(lostOn.length > 0 && { lostOn }),
     hasNewTasks: slots.some(({ isYoung }) => isYoung),
   };

@@ -112,9 +112,9 @@ export interface NewTask {
 }
 
 /** @returns the service as the task's successor gets it. After a refused update, that is with the spec that works. */
-export function templateOf(service: Service, task: Task): Service {
+export function templateOf(service: Service, task: Task, keepsSpec = false): Service {
   const { spec, updateStatus } = service;
-  if (!updateStatus?.isRefused || !spec) return service;
+  if (!(keepsSpec || updateStatus?.isRefused) || !spec) return service;
   return {
     ...service,
     spec: { ...spec, task: task.spec, endpoint: task.endpoint?.spec },

@@ -62,7 +62,9 @@ export class ImageFetch {
     } catch (error) {
       signal.throwIfAborted();
       const withheld = `. The service's login is for ${stored?.serveraddress}, and was not sent: update the service with --with-registry-auth`;
-      const reason = errorText(error) + (auth === stored ? '' : withheld);
+      const isDenied = /pull access denied|no basic auth credentials|unauthorized/i.test(errorText(error));
+      const advice = isDenied ? '. For a private image, log in and deploy with --with-registry-auth' : '';
+      const reason = errorText(error) + (auth === stored ? advice : withheld);
       if (!(await this.#isLocal()))
         throw new SkeinError('NotFound', `No such image: ${image}: ${reason}`, { cause: error });
       repeats.warn(`${image} ${reason}`, { image, reason }, 'could not pull image; using the local one');

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { SkeinError, silentLogger, unlessAborted } from '../../base/index.ts';
+import { SkeinError, silentLogger } from '../../base/index.ts';
 import { ContainerSpec_PullOptionsSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { ManagerStatusSchema, PlacementSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { partOf } from '../../base/testing.ts';
@@ -148,7 +148,7 @@ for (const [fault, source] of Object.entries(faults))
 
 test('a node uses the registry if its source stops while it waits', async (context) => {
   const { first, second, serve, pull } = await swarmOf(context);
-  const wait = (): Promise<never> => unlessAborted(new Promise(() => first.queries.join(undefined)), context.signal);
+  const wait = (): Promise<never> => new Promise(() => first.queries.join(undefined));
   serve(first, { ...healthy, wait });
   assert.equal(await pull(second), 'registry');
 });

@@ -1,5 +1,5 @@
 /** A source's side of shared pulls: sends each blob of a registry's image as soon as this node has it. */
-import { Limit, SkeinError } from '../../base/index.ts';
+import { Limit, SkeinError, unlessAborted } from '../../base/index.ts';
 import type { BlobSource, ImageExchange } from '../../runtime/container/index.ts';
 import type { Channel, NodeChannels } from '../../swarm/rpc/index.ts';
 import type { LeaderOptions } from './ask-leader.ts';
@@ -34,9 +34,10 @@ async function sendBlobs(source: BlobSource, channel: Channel): Promise<never> {
   for (;;) {
     const { kind, payload } = await channel.receive();
     const digest = digestShape.parse(payload.toString());
-    const size = await source.wait(digest, (progress) => {
+    const arrival = source.wait(digest, (progress) => {
       if (kind === frames.wait) sendState(progress).catch((error: unknown) => channel.close(error));
     });
+    const size = await unlessAborted(arrival, channel.closed);
     if (kind === frames.wait) await sendState({ size: size ?? null });
     else if (size === undefined) throw new SkeinError('NotFound', `this node has removed ${digest}`);
     else for await (const chunk of source.read({ digest, size })) await send(frames.data, chunk);

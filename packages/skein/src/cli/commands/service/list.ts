@@ -129,6 +129,15 @@ export const ps = command(
       const filters = filterQuery(await nodeFilter(context, flags.list('filter')), { service: ids });
       const tasks = await context.client.list('/tasks', { query: { filters } });
       await printTasks(context, flags, tasks);
+      // A refused update leaves no trace in the tasks.
+      for (const { ID, Spec, UpdateStatus } of new Map(services.map((each) => [each.ID, each])).values())
+        if (
+          ids.includes(ID ?? '') &&
+          /before it stopped/.test(UpdateStatus?.Message ?? '') &&
+          !flags.on('quiet') &&
+          !flags.changed('format')
+        )
+          context.err.write(`${printable(`${Spec?.Name}: ${UpdateStatus?.Message}`)}\n`);
     }
     if (missing.length > 0) throw new CommandError(missing.map((name) => `no such service: ${name}`).join('\n'));
   },

@@ -5,6 +5,7 @@ import type { Service, Task } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { activeNodes, awaitedBy, readProgress, stateOf } from '../../../base/engine-client/progress.ts';
 import { isForced, requireSchedule } from '../../../base/engine-client/schedule.ts';
+import { LaterChanges } from '../../../base/engine-client/services.ts';
 import { printable } from '../../../base/text/printable.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
@@ -42,6 +43,7 @@ class Watch {
   readonly #context: Context;
   readonly #name: string;
   readonly #board: ProgressBoard;
+  readonly #later = new LaterChanges();
   #convergedAt: number | undefined;
   #rollback = false;
   #closing: string | undefined;
@@ -60,6 +62,8 @@ class Watch {
     for (;;) {
       const service = await this.#context.client.get(`/services/${encodeURIComponent(this.#name)}`);
       await observe?.(service, this.#board);
+      const replaced = service.ScheduleStatus ? undefined : this.#later.check(service);
+      if (replaced) throw new CommandError(replaced);
       requireSchedule(service);
       if (service.ScheduleStatus ? this.#runEnded(service) : this.#updateEnded(service)) return;
       const monitor = Number(service.Spec?.UpdateConfig?.Monitor) || defaultMonitorNanos;
@@ -96,7 +100,9 @@ class Watch {
       case 'paused':
         throw new CommandError(`service update paused: ${message}`);
       case 'rollback_paused':
-        throw new CommandError(`service rollback paused: ${message}`);
+        throw new CommandError(
+          message.startsWith('update rolled back') ? message : `service rollback paused: ${message}`,
+        );
       case 'rollback_started':
         if (!this.#rollback && message) this.#board.show('rollback', message);
         this.#rollback = true;

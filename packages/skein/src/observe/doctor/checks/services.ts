@@ -90,12 +90,26 @@ function findingsOf(view: View, name: string, replicas: ReplicaFacts): Finding[]
       cause: error || advice?.cause || 'it is a global service, and no active node satisfies its constraints',
       remedy: `docker service inspect --pretty ${name}`,
     });
+  if (replicas.awaited !== undefined)
+    return finding(
+      replicas.awaited.includes(' is pulling ') ? 'note' : 'warn',
+      `a task of ${name} waits for its successor`,
+      {
+        affects: `the update of ${name}, or the drain of its node`,
+        cause: replicas.awaited,
+        remedy: `docker service ps --no-trunc ${name}`,
+      },
+    );
   if (pausedUpdate !== undefined && replicas.isRefused)
-    return finding(replicas.isUpToDate ? 'note' : 'warn', `the update of ${name} was refused`, {
-      affects: `${name} keeps its earlier tasks`,
-      cause: pausedUpdate,
-      remedy: `correct the cause, and update ${name} again`,
-    });
+    return finding(
+      replicas.isUpToDate || pausedUpdate.startsWith('update rolled back') ? 'note' : 'warn',
+      `the update of ${name} was refused`,
+      {
+        affects: `${name} keeps its earlier tasks`,
+        cause: pausedUpdate,
+        remedy: `correct the cause, and update ${name} again`,
+      },
+    );
   if (pausedUpdate !== undefined && replicas.isUpToDate && running >= wanted) {
     const subject = `the update of ${name} was paused, but all its tasks are new and run`;
     return [{ check: 'services', severity: 'note', subject, cause: pausedUpdate, remedy: logs }];

@@ -1,8 +1,9 @@
 import { errorText, rpcInvalid } from '../../../base/index.ts';
-import type { Config, Secret } from '../../../base/swarmkit/gen/objects_pb.js';
-import type { ConfigSpec, SecretSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { Config, Secret, Service } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ConfigSpec, SecretSpec, TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { checkPayloadTemplate } from '../../template/index.ts';
+import { isWanted } from '../tasks.ts';
 import { get } from './lookup.ts';
 
 /** Differs from dockerd, which accepts any template. Its agents then reject the tasks. @throws RpcError InvalidArgument */
@@ -26,14 +27,20 @@ export function relabel({ spec: own }: Secret | Config, spec: SecretSpec | Confi
 /** @throws RpcError NotFound, or InvalidArgument if a service refers to the object. */
 export function refuseUsed(tx: ReadTransaction, kind: 'secret' | 'config', id: string): void {
   const name = get(tx, kind, id).spec?.annotations?.name;
-  const users = tx.list('service').filter(({ spec }) => {
-    const runtime = spec?.task?.runtime;
+  const refers = (spec: TaskSpec | undefined): boolean => {
+    const runtime = spec?.runtime;
     if (runtime?.case !== 'container') return false;
     const { secrets, configs } = runtime.value;
     return kind === 'secret'
       ? secrets.some(({ secretId }) => secretId === id)
       : configs.some(({ configId }) => configId === id);
-  });
+  };
+  // After a refused update, a task restarts with its own spec.
+  const restarts = ({ id, updateStatus }: Service) =>
+    updateStatus?.isRefused ? tx.tasksByService(id).filter(isWanted) : [];
+  const users = tx
+    .list('service')
+    .filter((service) => refers(service.spec?.task) || restarts(service).some(({ spec }) => refers(spec)));
   if (users.length === 0) return;
   const names = users.map(({ spec }) => spec?.annotations?.name).join(', ');
   throw rpcInvalid(`${kind} '${name}' is in use by the following service${users.length > 1 ? 's' : ''}: ${names}`);

@@ -22,7 +22,7 @@ import {
 } from '../allocator/index.ts';
 import { keepStoredForm } from '../comparable-spec.ts';
 import { planJob } from '../cron/index.ts';
-import { isJob } from '../tasks.ts';
+import { isJob, isOutdated, isServing } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { applyLabels } from './labels.ts';
 import { find, get, startFrom } from './lookup.ts';
@@ -49,7 +49,7 @@ export function serviceControl({ store, now = Date.now }: ControlOptions): Servi
         startFrom(service, version);
         service.displacedTasks = [];
         if (rollback === 'previous') rollBack(service, now());
-        else replaceSpec(service, accept(tx, spec, service.spec), version);
+        else replaceSpec(tx, service, accept(tx, spec, service.spec), version);
         if (isJob(service))
           planJob(tx, service, now(), { before: tx.get('service', id), isRollback: rollback === 'previous' });
         checkAgainstOthers(tx, service, tx.get('service', id));
@@ -102,16 +102,24 @@ export function checkHostNetwork(spec: ServiceSpec, names: ReadonlySet<string | 
 }
 
 /** Makes the current spec the previous one. A running update starts over. */
-function replaceSpec(service: Service, spec: ServiceSpec, version: bigint): void {
+function replaceSpec(tx: ReadTransaction, service: Service, spec: ServiceSpec, version: bigint): void {
   if (service.spec?.mode.case !== spec.mode.case)
     throw new RpcError('Unimplemented', 'service mode change is not allowed');
   if (service.spec?.annotations?.name !== spec.annotations?.name)
     throw new RpcError('Unimplemented', 'renaming services is not supported');
-  service.previousSpec = service.spec;
-  service.previousSpecVersion = service.specVersion;
+  if (!hasNeverRun(tx, service)) {
+    service.previousSpec = service.spec;
+    service.previousSpecVersion = service.specVersion;
+  }
   service.spec = spec;
   service.specVersion = create(VersionSchema, { index: version });
   service.updateStatus = undefined;
+}
+
+/** A rollback should lead to the spec that runs, however often an update was refused. */
+function hasNeverRun(tx: ReadTransaction, service: Service): boolean {
+  const serving = service.updateStatus?.isRefused ? tx.tasksByService(service.id).filter(isServing) : [];
+  return serving.length > 0 && serving.every((task) => isOutdated(tx, service, task));
 }
 
 /** Swaps the current and the previous spec. */

@@ -5,7 +5,7 @@ import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import { Earliest } from '../loop.ts';
 import type { Readiness, Spares, Successors } from '../successors/index.ts';
-import { isAlive } from '../tasks.ts';
+import { isAlive, isServing } from '../tasks.ts';
 
 /** A task on a drained node whose successor gets no image stays, and is looked at this often. */
 const refusedPollMs = 1_000;
@@ -59,6 +59,10 @@ export class HeldTasks {
     return readiness;
   }
 
+  isUpdateWaiting(task: Task): boolean {
+    return this.#preparation.successors.isUpdateWaiting(this.#service, task);
+  }
+
   spareOf(task: Task): string | undefined {
     return this.#preparation.spares.nodeOf(this.#tx, this.#service, task);
   }
@@ -67,7 +71,7 @@ export class HeldTasks {
   explain(): number | undefined {
     for (const task of this.#tx.tasksByService(this.#service.id)) {
       if (!task.status || !isAlive(task) || this.#tx.isFull) continue;
-      const text = this.#texts.get(task.id);
+      const text = isServing(task) ? this.#texts.get(task.id) : undefined;
       const err = [withoutSuccessorWait(task.status.err), text && successorWait + text].filter(Boolean).join('; ');
       if (err !== task.status.err) this.#tx.update('task', { ...task, status: { ...task.status, err } });
     }

@@ -69,7 +69,7 @@ export function restartTasks(tx: WriteTransaction, service: Service, now: number
         'task',
         newTask({
           cluster: tx.list('cluster')[0],
-          service: templateOf(service, task),
+          service: templateOf(service, task, !readiness && held.isUpdateWaiting(task)),
           slot: slot.number,
           nodeId: slot.nodeId,
           start: 'held',

@@ -9,6 +9,7 @@ import {
   UpdateConfigSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
+import { isImageFirst } from '../image-orders.ts';
 import { unmetNeed } from '../needs.ts';
 import { type Readiness, successorOf } from '../successors/index.ts';
 import {
@@ -145,6 +146,7 @@ export class Rollouts {
       }
     }
     const parallelism = config.parallelism === 0n ? Number.POSITIVE_INFINITY : Number(config.parallelism);
+    if (isImageFirst(tx, service)) adoptRestarts(slots, outdated, progress);
     const restarting = countRestarting(slots, outdated, progress);
     // Docker's client takes a global service for converged when all its new tasks run. It would not wait for a later pull.
     const ahead = isGlobal(service)
@@ -250,6 +252,16 @@ function countRestarting(slots: readonly Slot[], outdated: readonly Slot[], { ah
   return count;
 }
 
+/** A drain or a restart may give a slot the new spec while the update waits. The update must see that task run. */
+function adoptRestarts(slots: readonly Slot[], outdated: readonly Slot[], progress: Progress): void {
+  for (const slot of new Set(slots).difference(new Set(outdated))) {
+    const [task] = wantedTasks(slot);
+    if (!task || !progress.ahead.delete(slot.key) || stateOf(task) >= TaskState.RUNNING) continue;
+    progress.busy.set(slot.key, task.id);
+    progress.made.add(task.id);
+  }
+}
+
 function stillOutdated(tx: WriteTransaction, service: Service, { key }: Slot): boolean {
   const slot = slotsOf(tx, service).get(key);
   return slot !== undefined && needsWork(tx, service, slot);
@@ -322,7 +334,8 @@ function currentTask(tx: WriteTransaction, service: Service, slot: Slot): Task |
 
 /** @returns whether the slot's update may begin. */
 function readinessOf(tx: WriteTransaction, service: Service, slot: Slot, held: HeldTasks): Readiness {
-  const old = currentTask(tx, service, slot) ? undefined : wantedTasks(slot).find(isServing);
+  const tasks = currentTask(tx, service, slot) ? [] : wantedTasks(slot);
+  const old = tasks.find(isServing) ?? tasks.find(isAlive);
   if (!old) return { is: 'ready' };
   // A node that lacks a feature must not keep the former settings of a global service, such as a public port.
   const node = tx.get('node', slot.nodeId);

@@ -31,7 +31,8 @@ function obstacleOf(
 ): string | undefined {
   if (!isReplicated(service)) return 'it is not a replicated service';
   if (running.length > 0 && free.length === 0) return 'its tasks have data: use "skein volume move"';
-  return isUpdating(service) || isBehind(tx, service) ? 'its update has not ended: see "skein service ps"' : undefined;
+  if (isUpdating(service)) return 'its update has not ended: see "skein service ps"';
+  return isBehind(tx, service) ? 'its update has not ended: finish it, or roll it back' : undefined;
 }
 
 /** @returns the tasks for which the scheduler knows a strictly better node. */

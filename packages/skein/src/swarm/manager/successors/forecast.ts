@@ -69,10 +69,26 @@ export function forecast(question: Question, nodes: readonly Node[], isUsable: (
   const withData = isMovable(service) ? simulation.place(slot, undefined, next) : undefined;
   const choice = withData ?? (beside && 'load' in beside ? beside : simulation.choose(next, free));
   if ('isAsking' in choice) return { reason: 'the nodes have not told about their volumes' };
-  if ('reason' in choice) return choice;
+  if ('reason' in choice) return { reason: choice.reason + demandsIn(choice.reason, next) };
   const { node } = choice.load;
   const reason = addressObstacle(question, next, node);
   return reason ? { reason } : { node };
+}
+
+/** The scheduler speaks in Docker's words, which name no value. */
+function demandsIn(reason: string, { spec }: Task): string {
+  const { constraints = [], platforms = [] } = spec?.placement ?? {};
+  const { memoryBytes, nanoCpus } = spec?.resources?.reservations ?? {};
+  const reserved = [
+    memoryBytes ? `${Number(memoryBytes) / 2 ** 20} MiB` : [],
+    nanoCpus ? `${Number(nanoCpus) / 1e9} CPUs` : [],
+  ].flat();
+  const demands = [
+    reason.includes('scheduling constraints') ? constraints : [],
+    reason.includes('unsupported platform') ? platforms.map(({ os, architecture }) => `${os}/${architecture}`) : [],
+    reason.includes('insufficient resources') ? reserved : [],
+  ].flat();
+  return demands.length > 0 ? `: the service asks for ${demands.join(', ')}` : '';
 }
 
 const isSameSlot = (a: Task, b: Task): boolean => a.serviceId === b.serviceId && a.slot === b.slot;

@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { ImageReport_State as Fetch } from '../../../base/swarmkit/gen/dispatcher_pb.js';
-import { NodeSpec_Availability as Availability, EndpointSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import {
+  NodeSpec_Availability as Availability,
+  EndpointSpecSchema,
+  SecretSpecSchema,
+} from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
   NetworkAttachmentConfigSchema,
@@ -10,6 +14,7 @@ import {
   UpdateConfig_UpdateOrder as Order,
   PortConfig_PublishMode,
   ResourceRequirementsSchema,
+  SecretReferenceSchema,
   UpdateStatus_UpdateState as State,
   TaskState,
   UpdateConfigSchema,
@@ -126,6 +131,76 @@ test('after a refused update, a crash and a drain bring back the image that work
   assert.deepEqual(s.images(), ['web:2']);
 });
 
+test('after several refused updates, a rollback leads to the spec that runs', async () => {
+  await using s = scene();
+  s.answer(() => missing);
+  for (let attempt = 0; attempt < 3; attempt++) {
+    s.deploy('web:2');
+    s.cluster.run(5_000);
+  }
+  assert.equal(containerOf(s.cluster.service(s.id).previousSpec?.task).image, 'web:1');
+});
+
+test('after a refused update, the secrets of the running task cannot be removed', async () => {
+  await using s = scene();
+  const { control } = s.cluster;
+  const { id } = control.createSecret(
+    create(SecretSpecSchema, { annotations: { name: 'key' }, data: Buffer.from('1') }),
+  );
+  const reference = create(SecretReferenceSchema, {
+    secretId: id,
+    secretName: 'key',
+    file: { name: 'key', uid: '0', gid: '0' },
+  });
+  s.deploy('web:1', ({ task }) => containerOf(task).secrets.push(reference));
+  s.cluster.run(10_000);
+  s.answer(() => missing);
+  s.deploy('web:2', ({ task }) => containerOf(task).secrets.pop());
+  s.cluster.run(5_000);
+  assert.throws(() => control.removeSecret(id), /in use by the following service: web/);
+});
+
+for (const global of [false, true])
+  for (const [outcome, image, state] of [
+    [ready, 'web:2', State.COMPLETED],
+    [missing, 'web:1', State.PAUSED],
+  ] as const)
+    test(`a task${global ? ' of a global service' : ''} that crashes during the pull returns, and the update ends with ${image}`, async () => {
+      await using s = scene({ global });
+      const distinct = () => [s.images().length, ...new Set(s.images())];
+      const count = s.images().length;
+      s.answer(() => pulling);
+      s.deploy('web:2');
+      s.cluster.run(5_000);
+      for (let crash = 0; crash < 3; crash++) {
+        s.cluster.report(s.task().id, TaskState.FAILED);
+        s.cluster.run(10_000);
+        assert.deepEqual([distinct(), s.status().state], [[count, 'web:1'], State.UPDATING]);
+      }
+      s.answer(() => outcome);
+      s.cluster.run(20_000);
+      assert.deepEqual([distinct(), s.status().state], [[count, image], state]);
+    });
+
+for (const [outcome, state] of [
+  [TaskState.RUNNING, State.COMPLETED],
+  [TaskState.REJECTED, State.PAUSED],
+] as const)
+  test(`under a new leader, an update whose task crashes during the pull ends when its restart is ${TaskState[outcome]}`, async () => {
+    await using s = scene();
+    s.answer(() => pulling);
+    s.deploy('web:2');
+    s.cluster.run(5_000);
+    s.cluster.behaviour = () => undefined;
+    s.cluster.report(s.task().id, TaskState.FAILED);
+    await s.cluster.restartLoops();
+    s.cluster.run(30_000);
+    assert.equal(s.status().state, State.UPDATING);
+    s.cluster.behaviour = () => outcome;
+    s.cluster.run(10_000);
+    assert.equal(s.status().state, state);
+  });
+
 test('a later deployment replaces the one that waits, and ends its pull', async () => {
   await using s = scene();
   s.answer(() => pulling);
@@ -188,8 +263,12 @@ const hostPort: Change = (spec) => {
 };
 
 for (const [name, change, cause] of [
-  ['a constraint that no node meets', constrain('node.labels.disk==ssd'), /constraints not satisfied on 3 nodes/],
-  ['a reservation that no node has', reserve(9n), /insufficient resources on 3 nodes/],
+  [
+    'a constraint that no node meets',
+    constrain('node.labels.disk==ssd'),
+    /not satisfied on 3 nodes.*node.labels.disk==ssd$/,
+  ],
+  ['a reservation that no node has', reserve(9n), /insufficient resources on 3 nodes.*9216 MiB$/],
 ] as const)
   test(`${name} stops no task`, async () => {
     await using s = scene();

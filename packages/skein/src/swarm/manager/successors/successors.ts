@@ -1,12 +1,12 @@
 import { type Clock, hasFeature } from '../../../base/index.ts';
 import { ImageReport_State as State } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State, UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { AddressBook, type Quarantine } from '../allocator/index.ts';
 import { isRestarting } from '../dispatcher/index.ts';
 import { type ImageOrders, isImageFirst, leaseMs } from '../image-orders.ts';
-import { isJob, isServing, templateOf } from '../tasks.ts';
+import { isJob, isServing, isWanted, templateOf } from '../tasks.ts';
 import { nodeName } from '../volumes/claims.ts';
 import { isMovable } from '../volumes/data.ts';
 import { volumesOf } from '../volumes/homes.ts';
@@ -40,6 +40,7 @@ export interface Wishes {
 interface Plan {
   readonly specVersion: bigint;
   askedAt: number;
+  oldId: string;
   /** With the node that was forecast for it. */
   next?: Task | undefined;
   stuckAt?: number | undefined;
@@ -50,7 +51,7 @@ export class Successors {
   readonly #clock: Clock;
   readonly #orders: ImageOrders;
   readonly #quarantine: Quarantine;
-  /** By the ID of the old task. BOUNDED by `leaseMs.open`. */
+  /** By slot, so that a restart of the old task keeps the node that pulls. BOUNDED by `leaseMs.open`. */
   readonly #plans = new Map<string, Plan>();
 
   constructor(clock: Clock, orders: ImageOrders, quarantine: Quarantine) {
@@ -61,12 +62,12 @@ export class Successors {
 
   /** @returns whether `old` may stop, because its successor can start. */
   prepare(tx: ReadTransaction, stored: Service, old: Task, { leaves = false, preferred }: Wishes = {}): Readiness {
-    if (!isGuarded(tx, stored, old)) return { is: 'ready' };
+    if (!this.#guards(tx, stored, old)) return { is: 'ready' };
     const service = templateOf(stored, old);
     const plan = this.#planOf(service, old);
-    const planned = [...this.#plans].flatMap(([id, { next }]) => {
-      const other = tx.get('task', id);
-      return next && id !== old.id && other && isServing(other) ? next : [];
+    const planned = [...this.#plans.values()].flatMap(({ oldId, next }) => {
+      const other = tx.get('task', oldId);
+      return next && oldId !== old.id && other && isWanted(other) ? next : [];
     });
     const book = new AddressBook(tx, this.#quarantine);
     const question: Question = { tx, book, service, old, planned, now: this.#clock.date() };
@@ -96,8 +97,9 @@ export class Successors {
   /** Like `prepare`, for a successor whose node is known. */
   fetch(tx: ReadTransaction, stored: Service, old: Task, nodeId: string): Readiness {
     const node = tx.get('node', nodeId);
-    if (!isGuarded(tx, stored, old) || !node || !hasFeature(node, 'image-orders')) return { is: 'ready' };
+    if (!this.#guards(tx, stored, old) || !node || !hasFeature(node, 'image-orders')) return { is: 'ready' };
     const service = templateOf(stored, old);
+    this.#planOf(service, old);
     const { state, text, placedAt } = this.#orders.ask(nodeId, service);
     const name = nodeName(tx, nodeId);
     if (state === State.READY) return { is: 'ready', nodeId };
@@ -112,13 +114,30 @@ export class Successors {
     };
   }
 
+  /** @returns whether an update has begun to prepare this slot. A restart then keeps its spec, because the new one may never start. */
+  isUpdateWaiting({ updateStatus, displacedTasks, specVersion }: Service, task: Task): boolean {
+    const plan = this.#plans.get(slotOf(task));
+    const isUpdate = [UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED].includes(updateStatus?.state ?? 0);
+    const isCurrent =
+      plan?.specVersion === (specVersion?.index ?? 0n) && this.#clock.elapsed() - plan.askedAt <= leaseMs.open;
+    return isUpdate && displacedTasks.length === 0 && isCurrent;
+  }
+
+  /** A task that does not serve has nothing to lose, unless it is the restart of one that did. */
+  #guards(tx: ReadTransaction, service: Service, task: Task): boolean {
+    const isLost =
+      task.nodeId !== '' &&
+      (tx.get('node', task.nodeId)?.status?.state ?? NodeStatus_State.DOWN) === NodeStatus_State.DOWN;
+    const matters = isServing(task) || (isWanted(task) && this.isUpdateWaiting(service, task));
+    return matters && !isLost && !isJob(service) && isImageFirst(tx, service);
+  }
+
   #planOf({ specVersion }: Service, old: Task): Plan {
     const now = this.#clock.elapsed();
     for (const [id, { askedAt }] of this.#plans) if (now - askedAt > leaseMs.open) this.#plans.delete(id);
-    const [known, version] = [this.#plans.get(old.id), specVersion?.index ?? 0n];
-    const plan = known?.specVersion === version ? known : { specVersion: version, askedAt: now };
-    plan.askedAt = now;
-    this.#plans.set(old.id, plan);
+    const [known, version] = [this.#plans.get(slotOf(old)), specVersion?.index ?? 0n];
+    const plan = known?.specVersion === version ? known : { specVersion: version, askedAt: now, oldId: old.id };
+    this.#plans.set(slotOf(old), Object.assign(plan, { askedAt: now, oldId: old.id }));
     return plan;
   }
 
@@ -133,11 +152,7 @@ export class Successors {
   }
 }
 
-/** A task that does not serve has nothing to lose. */
-function isGuarded(tx: ReadTransaction, service: Service, task: Task): boolean {
-  const state = tx.get('node', task.nodeId)?.status?.state ?? NodeStatus_State.DOWN;
-  return isServing(task) && state !== NodeStatus_State.DOWN && !isJob(service) && isImageFirst(tx, service);
-}
+const slotOf = ({ serviceId, slot, nodeId }: Task): string => `${serviceId} ${slot || nodeId}`;
 
 const mountsVolumes = (tx: ReadTransaction, service: Service, { slot }: Task): boolean =>
   volumesOf(tx, { service, slot, spec: service.spec?.task }).length > 0;
