@@ -164,11 +164,12 @@ export function endedTasks(world: World): Rule {
     if (!canHear(world, client)) return unheard;
     if (world.leaderSince > world.now - ageMs) return 'another manager leads, which has not heard the report';
     const view = client.daemon?.view();
-    const isAlive = ({ address, state }: { address: string; state: string }): boolean =>
-      state !== 'dead' && view?.outerAddress(address.split(':')[0] ?? '') === kernel.machine.address;
-    return (
-      !kernel.machine.isOn && view?.report()?.peers.some(isAlive) && "the client's gossip has not lost the host yet"
-    );
+    const isNotLost = ({ address, state, meta }: { address: string; state: string; meta?: string }): boolean =>
+      view?.outerAddress(address.split(':')[0] ?? '') === kernel.machine.address
+        ? state !== 'dead' && !kernel.machine.isOn
+        : // The host has come back with another address.
+          state === 'suspect' && meta === world.hostOf(kernel).nodeId;
+    return view?.report()?.peers.some(isNotLost) && "the client's gossip has not lost the host yet";
   }
 
   return {
