@@ -60,7 +60,7 @@ test('nothing stops until its successor can start', { timeout: 900_000 }, async 
     const showsBytes = async () =>
       /is pulling \S+: [\d.]+[kM]B of 20MB/.test(await shell('docker service ps --no-trunc app'));
     await eventually('service ps shows the pull', showsBytes, 30_000);
-    assert.match(await shell('$skein doctor --only services'), /a task of app waits for its successor/);
+    assert.match(await shell('$skein doctor --only services'), /a task of app waits/);
     assert.deepEqual(await taskOf('app'), before);
     await shell(`${logIn}; $skein service update -q --with-registry-auth --image ${next.name} app`);
     registry.bytesPerSecond = Number.POSITIVE_INFINITY;

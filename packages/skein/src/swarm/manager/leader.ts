@@ -9,7 +9,7 @@ import { Quarantine } from './allocator/index.ts';
 import { createControl } from './control/index.ts';
 import { DataKeyRotation } from './data-key-rotation.ts';
 import { DataPathChanger } from './data-path/index.ts';
-import { Drainer } from './drain/index.ts';
+import { Drainer, followShutdown } from './drain/index.ts';
 import { type KeyExchange, ManagerStatuses, managersService, type Peers, RoleManager } from './group/index.ts';
 import { ImageOrders } from './image-orders.ts';
 import { Loop } from './loop.ts';
@@ -73,6 +73,7 @@ export class Leader implements AsyncDisposable {
         quarantine,
         restoreWait,
         orders,
+        followShutdown: (nodeId, shutdown) => followShutdown(store, nodeId, shutdown, systemClock.date()),
       }),
     );
     parts.use(new Loop(context, dataPath)).start();

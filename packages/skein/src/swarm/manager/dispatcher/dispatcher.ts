@@ -50,7 +50,7 @@ import { Overload } from './overload.ts';
 import { PolicyFeed } from './policy-feed.ts';
 import { changeOf, ServiceListFeed } from './service-list.ts';
 import { type RegisteredNode, SessionTable } from './sessions.ts';
-import { afterShutdown, followShutdown } from './shutdown.ts';
+import { afterShutdown } from './shutdown.ts';
 import { StatusBatch } from './status-batch.ts';
 
 export interface DispatcherOptions {
@@ -65,6 +65,8 @@ export interface DispatcherOptions {
   readonly dataPath?: Pick<DataPathChanger, 'take'> | undefined;
   readonly restoreWait?: RestoreWait | undefined;
   readonly orders?: ImageOrders | undefined;
+  /** Called for each heartbeat. @returns the tasks for which the host should wait. */
+  readonly followShutdown?: ((nodeId: string, shutdown: HeartbeatRequest['shutdown']) => string[]) | undefined;
 }
 
 /**
@@ -220,7 +222,7 @@ export class Dispatcher {
     if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
     this.#options.orders?.take(nodeId, images);
     if (hasOnlyAssigned) this.#options.restoreWait?.cleared(nodeId);
-    const movingTasks = followShutdown(this.#options.store, nodeId, shutdown, this.#options.clock.date());
+    const movingTasks = this.#options.followShutdown?.(nodeId, shutdown) ?? [];
     return { period: durationFromMs(Math.round(dueMs)), movingTasks, ...this.#patience(isPatient) };
   }
 

@@ -3,5 +3,6 @@
 export { startMs } from './arrival.ts';
 export { Drainer } from './drainer.ts';
 export { callOffHandover } from './handover.ts';
+export { followShutdown } from './shutdown.ts';
 export { beginDrain, givenUp, giveUpDrain, isDraining, Phase as DrainPhase } from './state.ts';
-export { callOffVacating, hasLapsed, planVacating, vacate } from './vacate.ts';
+export { callOffVacating, planVacating, vacate } from './vacate.ts';

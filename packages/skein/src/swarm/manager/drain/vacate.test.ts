@@ -12,10 +12,11 @@ import {
   TaskStatusSchema,
   UpdateConfigSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { afterShutdown, followShutdown } from '../dispatcher/shutdown.ts';
+import { afterShutdown } from '../dispatcher/shutdown.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 import { type Change, constrain, containerOf, taskOf, withVolumes } from '../testing/volume-specs.ts';
+import { followShutdown } from './shutdown.ts';
 import { vacateMs } from './vacate.ts';
 
 const updating =

@@ -39,6 +39,7 @@ export interface LeaderServicesOptions {
   readonly dataPath?: DataPathChanger | undefined;
   readonly restoreWait?: RestoreWait | undefined;
   readonly orders?: ImageOrders | undefined;
+  readonly followShutdown?: ConstructorParameters<typeof Dispatcher>[0]['followShutdown'];
   /** Without it, this manager accepts no others. */
   readonly managers?: ServiceImpl<typeof Managers> | undefined;
 }
