@@ -43,6 +43,7 @@ test('nothing stops until its successor can start', { timeout: 900_000 }, async 
       for (const [change, cause] of [
         [`--image ${ownRegistry}/app:lastest`, /app:lastest.*(not found|unknown)/],
         [`--image ${secret}`, /no basic auth credentials.*--with-registry-auth/],
+        ['--mount-add type=bind,src=/srv/missing,dst=/www,ro', /source path not found: \/srv\/missing/],
         ['--constraint-add node.labels.disk==ssd', /constraints.*node.labels.disk==ssd/],
       ] as const) {
         assert.match(await failing(`${command} service update ${change} app`), cause);

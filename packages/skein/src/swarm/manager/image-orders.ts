@@ -9,6 +9,7 @@ import {
   ImageReport_State as State,
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
+import { Mount_Type } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 import { hasDefault } from './defaults.ts';
 import { NodeListeners } from './dispatcher/node-listeners.ts';
@@ -107,10 +108,12 @@ export class ImageOrders implements Disposable {
     const known = orders.get(key);
     if (known) return known;
     const runtime = service.spec?.task?.runtime;
-    const { image, imagePin, pullOptions } = runtime?.case === 'container' ? runtime.value : { image: '' };
+    const { image, imagePin, pullOptions, mounts = [] } = runtime?.case === 'container' ? runtime.value : { image: '' };
+    // A template needs the task.
+    const binds = mounts.filter(({ type, source }) => type === Mount_Type.BIND && !source.includes('{{'));
     const message = create(ImageOrderSchema, {
       id: newObjectId(),
-      container: { image, imagePin, pullOptions },
+      container: { image, imagePin, pullOptions, mounts: binds },
       isSpare,
     });
     const order = { message, state: State.FETCHING, text: '', placedAt: this.#clock.elapsed(), reportedAt: 0 };

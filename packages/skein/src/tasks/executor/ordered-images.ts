@@ -20,6 +20,7 @@ import { mayEmulate, runsOnHost } from '../../runtime/container/index.ts';
 import type { ImageExchange } from '../../runtime/container/types.ts';
 import type { Fitness, OrderedImages } from '../../swarm/agent/types.ts';
 import { ImageFetch, type TaskImagesOptions } from './task-images.ts';
+import { checkBindSources } from './task-mounts.ts';
 
 const progressMs = 1_000;
 /** A pull goes on for this long after an election, so that the new leader's order can take it over. */
@@ -129,6 +130,7 @@ export class NodeOrders implements OrderedImages, Disposable {
   async #fetch(work: Work): Promise<void> {
     const { images, exchange, fitness } = this.#options;
     const { container = { image: '' }, isSpare } = work.order;
+    await checkBindSources({ mounts: work.order.container?.mounts ?? [] });
     const fetch = new ImageFetch(images, container);
     let timer: Timer | undefined;
     const tellProgress = (): void => {

@@ -67,10 +67,10 @@ function volumeOptions({ volumeOptions: options }: Mount): VolumeOptions {
 }
 
 /** Checks that the sources of bind mounts exist. @throws SkeinError in swarmkit's words (executor/container: checkMounts). */
-export async function checkBindSources(spec: ContainerSpec, context: TemplateContext): Promise<void> {
+export async function checkBindSources(spec: Pick<ContainerSpec, 'mounts'>, context?: TemplateContext): Promise<void> {
   for (const mount of spec.mounts) {
     if (mount.type !== Mount_Type.BIND || mount.bindOptions?.createMountpoint) continue;
-    const source = expandTemplate('mounts', mount.source, context);
+    const source = context ? expandTemplate('mounts', mount.source, context) : mount.source;
     // The runtime finds Skein's counterpart of such a path, or reports that it is missing.
     if (!isDockerPath(source) && !(await userFiles.resolve(source)))
       throw invalid(`invalid bind mount source, source path not found: ${source}`);

@@ -214,7 +214,7 @@ export declare type ImageOrder = Message<"docker.swarmkit.v1.ImageOrder"> & {
   id: string;
 
   /**
-   * Only the image, its pin and the pull options.
+   * Only the image, its pin, the pull options, and the bind mounts whose sources the node checks.
    *
    * @generated from field: docker.swarmkit.v1.ContainerSpec container = 2;
    */

@@ -139,6 +139,7 @@ async function rebootHost(run: Run, member: Member, progress: Progress): Promise
   if (progress.moved.size > 0) say('spreading the tasks again');
   await spread(run, [...progress.moved]);
   progress.moved.clear();
+  say('running the doctor');
   await passingReport(context, manager, skip);
   say('rebooted');
 }
