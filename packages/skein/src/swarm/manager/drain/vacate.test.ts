@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
-import { ShutdownSchema } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { ImageReport_State as Fetch, ShutdownSchema } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   RestartPolicy_RestartCondition as Condition,
@@ -82,6 +82,22 @@ test('a task with start-first serves until its successor runs, also when time is
   assert.deepEqual(cluster.shutDown(2_000), []);
   assert.match(cluster.where(cluster.ids[0]).join(), /^n[23]$/);
 });
+
+for (const state of [Fetch.FAILED, Fetch.FETCHING])
+  test(`a task leaves with the spec that works while its update's image is ${Fetch[state]}`, async () => {
+    await using cluster = swarmWith([serviceSpec('web', { image: 'web:1' })]);
+    const [id = ''] = cluster.ids;
+    cluster.fetches = (image) => ({ state: image === 'web:2' ? state : Fetch.READY, text: 'some text' });
+    cluster.update(id, (spec) => setImage(spec, 'web:2'));
+    cluster.run(5_000);
+    cluster.shutDown(2_000);
+    assert.deepEqual(cluster.shutDown(5_000, { isUrgent: true }), []);
+    cluster.run(10_000);
+    assert.deepEqual(
+      cluster.running(id).map(({ spec, nodeId }) => [containerOf(spec).image, nodeId === 'n1']),
+      [['web:1', false]],
+    );
+  });
 
 test('tasks stay that have data, no other node or no successor, and so do global ones', async () => {
   await using cluster = swarmWith([

@@ -3,6 +3,7 @@
  * availability alone. The host or `skein cluster reboot` repeats its request, and each request takes one step from the store.
  * So a new leader continues, and the mark on the node lapses if the requests end.
  */
+import { successorWaitIn } from '../../../base/containers/task-waits.ts';
 import type { Vacating } from '../../../base/engine-api/index.ts';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { RestartPolicy_RestartCondition as Condition, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
@@ -17,7 +18,7 @@ import {
   slotsOf,
 } from '../orchestrator/index.ts';
 import { Simulation } from '../scheduler/simulation.ts';
-import { isAlive, isOnNode, isWanted, newTask, setDesiredState } from '../tasks.ts';
+import { isAlive, isOnNode, isWanted, newTask, setDesiredState, templateOf } from '../tasks.ts';
 import { hasData, serviceName } from '../volumes/data.ts';
 import { nameOfSlot } from '../volumes/move-plan.ts';
 import { arrivalOf, startMs } from './arrival.ts';
@@ -143,10 +144,10 @@ function replaceAtOnce(tx: WriteTransaction, service: Service, tasks: readonly T
   for (const task of tasks) {
     if (tx.isFull || successorOf(tx, task)) continue;
     setDesiredState(tx, task.id, TaskState.SHUTDOWN);
-    tx.create(
-      'task',
-      newTask({ cluster: tx.list('cluster')[0], service, slot: task.slot, nodeId: '', start: 'held', now }),
-    );
+    // An update that still waits for its image may never get it.
+    const template = templateOf(service, task, successorWaitIn(task.status?.err ?? '') !== undefined);
+    const [cluster] = tx.list('cluster');
+    tx.create('task', newTask({ cluster, service: template, slot: task.slot, nodeId: '', start: 'held', now }));
   }
 }
 

@@ -4,7 +4,17 @@ import { TaskState, UpdateStatus_UpdateState } from '../../../base/swarmkit/gen/
 import type { WriteTransaction } from '../../store/index.ts';
 import { mayCreateTasks } from '../cron/index.ts';
 import { isUnreachable } from '../failover.ts';
-import { isDone, isUsable, isWanted, newTask, satisfiesPlacement, setDesiredState, stateOf } from '../tasks.ts';
+import {
+  isDone,
+  isServing,
+  isUsable,
+  isWanted,
+  newTask,
+  satisfiesPlacement,
+  setDesiredState,
+  stateOf,
+  templateOf,
+} from '../tasks.ts';
 import { hasData } from '../volumes/data.ts';
 import { mayRestart } from './restart.ts';
 import { isGlobal, isPresent, type Slot, slotsOf, wantedTasks } from './slots.ts';
@@ -115,7 +125,10 @@ function scaleGlobal(tx: WriteTransaction, service: Service, now: number): void 
 
 function createTask(tx: WriteTransaction, service: Service, slot: bigint, nodeId: string, now: number): void {
   const cluster = tx.list('cluster')[0];
-  tx.create('task', newTask({ cluster, service, slot, nodeId, start: 'now', now }));
+  // After a refused update, a node that returns or joins gets the version that works.
+  const model = service.updateStatus?.isRefused ? tx.tasksByService(service.id).find(isServing) : undefined;
+  const template = model ? templateOf(service, model) : service;
+  tx.create('task', newTask({ cluster, service: template, slot, nodeId, start: 'now', now }));
 }
 
 /** Ends the running tasks of a job's earlier iterations. Completed ones stay as history. */

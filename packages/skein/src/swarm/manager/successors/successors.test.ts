@@ -131,6 +131,16 @@ test('after a refused update, a crash and a drain bring back the image that work
   assert.deepEqual(s.images(), ['web:2']);
 });
 
+test('after a refused update of a global service, a new node gets the image that works', async () => {
+  await using s = scene({ global: true });
+  s.answer(() => missing);
+  s.deploy('web:2');
+  s.cluster.run(5_000);
+  s.cluster.addNode('n4');
+  s.cluster.run(5_000);
+  assert.deepEqual(s.images(), Array(4).fill('web:1'));
+});
+
 test('after several refused updates, a rollback leads to the spec that runs', async () => {
   await using s = scene();
   s.answer(() => missing);
