@@ -5266,7 +5266,7 @@ components:
                 description: The service has no running task meanwhile.
                 type: boolean
               Message:
-                description: What the move waits for.
+                description: The reason why the move has not ended.
                 type: string
         Staying:
           description: They stop with the host.

@@ -133,7 +133,7 @@ export interface Vacating {
   Moving: (SlotName & {
     /** The service has no running task meanwhile. */
     Pauses: boolean;
-    /** What the move waits for. */
+    /** The reason why the move has not ended. */
     Message: string;
   })[];
   /** They stop with the host. */
