@@ -10,7 +10,7 @@ export const patienceMs = 10_000;
 const minimumBytesPerMs = 1_000;
 /** For the round trips of each blob. */
 const blobAllowanceMs = 500;
-/** Ends the wait for a source that claims progress for ever. */
+/** A source could claim progress for ever, so its claims count only for this long. */
 const longestWaitMs = 1_800_000;
 
 export class NodeSource implements BlobSource, Disposable {
