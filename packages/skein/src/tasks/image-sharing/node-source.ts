@@ -10,7 +10,7 @@ export const patienceMs = 10_000;
 const minimumBytesPerMs = 1_000;
 /** For the round trips of each blob. */
 const blobAllowanceMs = 500;
-/** A source could claim progress for ever, so its claims count only for this long. */
+/** This node stops counting the progress of a source after this time, so that the wait for a blob ends. */
 const longestWaitMs = 1_800_000;
 
 export class NodeSource implements BlobSource, Disposable {
