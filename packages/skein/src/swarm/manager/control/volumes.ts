@@ -14,7 +14,7 @@ import { choose, hasDefault } from '../defaults.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
 import { assignCopy } from '../volumes/assignment.ts';
-import { checkVolumes, optionWarnings } from '../volumes/check.ts';
+import { checkVolumes } from '../volumes/check.ts';
 import {
   changeClaims,
   claimsIn,
@@ -39,6 +39,7 @@ import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { writeMove } from '../volumes/mover.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
+import { optionWarnings } from '../volumes/options.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';

@@ -12,6 +12,7 @@ import { isPath, nodeName } from './claims.ts';
 import type { Inventories } from './copies.ts';
 import { dataOf, isMovable, mountsOf, type SlotSpec, serviceName, shares } from './data.ts';
 import { commonNodes, conflictOf, describeVolume, homesOf, ownHome } from './homes.ts';
+import { optionWarnings } from './options.ts';
 
 /** More slots of one service have nothing new to say. */
 const checkedSlots = 100n;
@@ -195,25 +196,5 @@ function splits(tx: ReadTransaction, slots: readonly SlotSpec[], inventories: In
     return nodes.length > 1
       ? `WARNING: the users of volume ${volume} have separate copies on ${nodes.join(', ')}: to give one up, run "skein volume assign --from OLD_NODE ${volume} NODE"`
       : [];
-  });
-}
-
-/** A volume keeps the options that it was created with. Their values may be passwords. */
-export function optionWarnings(tx: ReadTransaction, spec: ServiceSpec, inventories: Inventories): string[] {
-  // A spec without labels and driver only names a volume that was made elsewhere.
-  const declared = mountsOf(spec.task).filter(
-    ({ type, volumeOptions: options }) =>
-      type === Mount_Type.VOLUME && (options?.driverConfig || Object.keys(options?.labels ?? {}).length > 0),
-  );
-  return declared.flatMap(({ source, volumeOptions }) => {
-    const wanted = volumeOptions?.driverConfig?.options ?? {};
-    return [...inventories].flatMap(([nodeId, { volumes }]) => {
-      const options = volumes.find(({ name }) => name === source)?.options;
-      const keys = Object.keys({ ...wanted, ...options }).filter((key) => wanted[key] !== options?.[key]);
-      const node = nodeName(tx, nodeId);
-      return options && keys.length > 0
-        ? `WARNING: volume ${source} on ${node} keeps its old driver options (${keys.sort().join(', ')}): give it a new name, or stop its services and run "skein volume rm --node ${node} ${source}"`
-        : [];
-    });
   });
 }
