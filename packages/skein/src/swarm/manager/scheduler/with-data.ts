@@ -23,7 +23,8 @@ import {
 } from '../volumes/claims.ts';
 import { unseenSuccessor } from '../volumes/copies.ts';
 import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
-import { disagreementOf, expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
+import { disagreementOf } from '../volumes/disagreement.ts';
+import { expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
 import {
   breaksConstraints,
   commonNodes,

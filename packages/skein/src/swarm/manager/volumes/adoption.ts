@@ -1,10 +1,12 @@
 /** Finds the tasks that began before their service kept anonymous volumes, such as those of 0.2.0. Their slots adopt these. */
-import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Service, Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import type { Inventory } from '../../rpc/index.ts';
 import { volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { createdMs, isAlive, isWanted, stateOf } from '../tasks.ts';
-import { shares } from './data.ts';
+import { claimsIn, isCurrent, newClaim } from './claims.ts';
+import { serviceName, shares } from './data.ts';
 
 export const runs = (task: Task): boolean => isWanted(task) && isAlive(task);
 
@@ -34,4 +36,16 @@ export function donorOf(tx: ReadTransaction, { serviceId, slot }: Pick<Task, 'se
 
 export function donorsOn(tx: ReadTransaction, nodeId: string): Task[] {
   return tx.tasksByNode(nodeId).filter((task) => isEarlier(task) && donorOf(tx, task)?.id === task.id);
+}
+
+/** Only a node knows the volumes of an image. @returns claims for the anonymous volumes in its answer that lack one. */
+export function anonymousClaims(tx: ReadTransaction, nodeId: string, { volumes }: Inventory): VolumeClaim[] {
+  const owners = [...tx.tasksByNode(nodeId).filter(isWanted), ...donorsOn(tx, nodeId)];
+  return volumes.flatMap(({ name: volume, slot: label }) => {
+    const task = label && owners.find((each) => `${each.serviceId}.${each.slot}` === label);
+    const service = task && tx.get('service', task.serviceId);
+    if (!task || !service || !shares(service) || claimsIn(tx).ofVolume(volume).some(isCurrent)) return [];
+    const { id } = service;
+    return newClaim(tx, { volume, nodeId, service: serviceName(service), slot: task.slot, serviceId: id, userId: id });
+  });
 }

@@ -2,14 +2,17 @@
 import { invalid, newObjectId, SkeinError } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import type { Inventory } from '../../rpc/index.ts';
+import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import type { WriteTransaction } from '../../store/index.ts';
 import { stateOf } from '../tasks.ts';
+import { askUser, decision } from './cases.ts';
 import {
   claimsIn,
+  claimsOn,
   isCurrent,
   isPath,
   isStale,
+  isWriter,
   Kind,
   moveOf,
   Need,
@@ -62,16 +65,31 @@ export function assignCopy(tx: WriteTransaction, assignment: Assignment): { grou
       ? `the copy of ${each} on ${nodeName(tx, to)} lacks what was written since it was moved away. To undo this: skein volume assign ${each} ${nodeName(tx, group.nodeId)}`
       : [];
   });
-  const isReplaced = group.nodeId !== to || [...copies.values()].some(({ need }) => need === Need.EMPTY);
+  const isAnother = group.nodeId !== to || [...copies.values()].some(({ need }) => need === Need.EMPTY);
   // A task that has not started may wait for the former copy.
   const tasks = tasksUsing(tx, group.nodeId, group.volumes).filter(
-    (task) => isReplaced || stateOf(task) < TaskState.RUNNING,
+    (task) => isAnother || stateOf(task) < TaskState.RUNNING,
   );
   // One that is failing over would undo the decision.
   const leaving = tasksElsewhere(tx, group.claims);
   replaceTasks(tx, [...new Set([...tasks, ...leaving])], now);
   rehome(tx, group, to, State.GIVEN_UP, (each) => copies.get(each) ?? {});
   return { group, warnings };
+}
+
+interface Choice {
+  readonly volume: string;
+  /** The name of the chosen node, and why it has not answered, if so. */
+  readonly name: string;
+  readonly silence: string | undefined;
+  readonly copy: NodeVolume | undefined;
+  readonly mayBeEmpty: boolean;
+  /** The claim that changes its node, and a claim of another slot on the chosen copy. */
+  readonly former: VolumeClaim | undefined;
+  readonly user: VolumeClaim | undefined;
+  readonly isElsewhere: boolean;
+  readonly isStale: boolean;
+  readonly generation: number;
 }
 
 function chosenCopy(
@@ -81,36 +99,55 @@ function chosenCopy(
   volume: string,
   generation: number,
 ): Partial<VolumeClaim> {
-  const name = nodeName(tx, to);
+  const isElsewhere = nodeId !== to;
   const own = moved.filter((claim) => claim.volume === volume);
-  const users = claimsIn(tx)
-    .ofVolume(volume)
-    .filter((claim) => claim.nodeId === to && nodeId !== to && isCurrent(claim));
+  const users = isElsewhere ? claimsOn(tx, volume, to).filter(isCurrent) : [];
   if (nodeId !== to) requireOneWriter(tx, volume, own, [...users, ...placedOn(tx, to, volume)]);
-  const copy = typeof answer === 'string' ? undefined : copyIn(answer, volume);
-  const former = own.find(({ role }) => role === Role.WRITER) ?? own[0];
-  // A volume of the slot may well be empty, but a stray one is a mistake.
-  const isStray =
-    copy?.isEmpty && copy.kind === 'local' && nodeId !== to && (!copy.identity || copy.identity.data !== former?.data);
-  if ((!copy || (isStray && !isStale(claimsIn(tx), volume, to))) && !mayBeEmpty) {
-    let finding = copy ? `volume ${volume} on ${name} is empty` : `${name} has no volume ${volume}`;
-    if (typeof answer === 'string') finding = `cannot tell whether ${name} has volume ${volume} (${answer})`;
-    throw invalid(`${finding}: use "skein volume move" or "skein volume import", or start without data with --empty`);
-  }
-  if (typeof answer === 'string' || (former && former.kind !== Kind.LOCAL))
-    return { data: '', generation, need: Need.ANY };
-  const isOld = copy?.identity?.successor !== undefined || isStale(claimsIn(tx), volume, to);
-  const [user] = users;
-  if (user && copy && !isOld && copy.identity?.data === user.data) {
-    // A writer that joins has to leave a trace on the disk, for a store that forgets this decision.
-    const isJoined = former?.role === Role.WRITER && copy.identity.generation >= user.generation;
-    return isJoined
-      ? { data: user.data, generation, need: Need.CHOSEN }
-      : { data: user.data, generation: user.generation, need: user.need };
-  }
-  const data = former?.data || copy?.identity?.data || newObjectId();
-  return { data, generation, need: !copy || (mayBeEmpty && isOld) ? Need.EMPTY : Need.CHOSEN };
+  const [silence, copy] = typeof answer === 'string' ? [answer] : [undefined, copyIn(answer, volume)];
+  const claims = { former: own.find(isWriter) ?? own[0], user: users[0], isStale: isStale(claimsIn(tx), volume, to) };
+  const name = nodeName(tx, to);
+  const choice = choiceOf({ ...claims, volume, name, silence, copy, mayBeEmpty, isElsewhere, generation });
+  if (typeof choice !== 'string') return choice;
+  throw invalid(`${choice}: use "skein volume move" or "skein volume import", or start without data with --empty`);
 }
+
+const isReplaced = ({ copy, isStale }: Choice): boolean => isStale || copy?.identity?.successor !== undefined;
+const continued = ({ former, copy, generation }: Choice, need: Need): Partial<VolumeClaim> => ({
+  data: former?.data || copy?.identity?.data || newObjectId(),
+  generation,
+  need,
+});
+
+/** @returns why the tasks would find no data there. The slot's own volume may well be empty, but a strange one is a mistake. */
+function lackOf({ volume, name, silence, copy, former, isElsewhere, isStale }: Choice): string | undefined {
+  if (silence !== undefined) return `cannot tell whether ${name} has volume ${volume} (${silence})`;
+  if (!copy) return `${name} has no volume ${volume}`;
+  const isOwn = !isElsewhere || isStale || (copy.identity !== undefined && copy.identity.data === former?.data);
+  return copy.isEmpty && copy.kind === 'local' && !isOwn ? `volume ${volume} on ${name} is empty` : undefined;
+}
+
+/** A string is a refusal. */
+const choiceOf = decision<Choice, Partial<VolumeClaim> | string>(
+  'Which copy does "volume assign" make the valid one?',
+  {
+    'the node lacks the data, and the user has not accepted that': (choice) => !choice.mayBeEmpty && lackOf(choice),
+    'the node does not answer, or the volume has no identity': ({ silence, former, generation }) =>
+      (silence !== undefined || (former && former.kind !== Kind.LOCAL)) && { data: '', generation, need: Need.ANY },
+    'the slots join the copy of another slot': (choice) => {
+      const { user, copy, former, generation } = choice;
+      if (!user || isReplaced(choice) || copy?.identity?.data !== user.data) return false;
+      // A writer's new generation is a trace on the disk, for a restored store that has forgotten this decision.
+      return former && isWriter(former) && copy.identity.generation >= user.generation
+        ? { data: user.data, generation, need: Need.CHOSEN }
+        : { data: user.data, generation: user.generation, need: user.need };
+    },
+    // The node keeps a stale copy under another name.
+    'the user wants a new volume': (choice) =>
+      choice.mayBeEmpty && (!choice.copy || isReplaced(choice)) && continued(choice, Need.EMPTY),
+    "the user wants the node's copy": (choice) => choice.copy && continued(choice, Need.CHOSEN),
+  },
+  askUser,
+);
 
 function requireOneWriter(
   tx: WriteTransaction,

@@ -46,12 +46,27 @@ export function claimsIn(tx: ReadTransaction): Claims {
   return claims;
 }
 
+/** @returns the claims on one node's copy. */
+export const claimsOn = (tx: ReadTransaction, volume: string, nodeId: string): VolumeClaim[] =>
+  claimsIn(tx)
+    .ofVolume(volume)
+    .filter((claim) => claim.nodeId === nodeId);
+
 export const slotName = ({ service, slot }: Pick<VolumeClaim, 'service' | 'slot'>): string => `${service}.${slot}`;
 export const isCurrent = ({ state }: VolumeClaim): boolean => state === State.CURRENT;
+export const isWriter = ({ role }: Pick<VolumeClaim, 'role'>): boolean => role === Role.WRITER;
+/** @returns whether the copy may have the only real data, although no slot uses it. */
+export const isUndecided = ({ state }: VolumeClaim): boolean => state === State.LEFT || state === State.NEWER;
+/** @returns whether the copy need not exist yet, because the next task may create it. */
+export const isOrdered = ({ need }: Pick<VolumeClaim, 'need'>): boolean => need === Need.EMPTY || need === Need.ANY;
 export const isPath = (volume: string): boolean => volume.startsWith('/');
 
 /** @returns whether the node has shown that its disk agrees with the claim. */
 export const isSettled = ({ data, need }: VolumeClaim): boolean => data !== '' && need === Need.EXISTING;
+
+/** @returns whether docs/internals/volumes.md lists the claim's state. A later release may have stored another one. */
+export const isLegal = ({ state, need }: VolumeClaim): boolean =>
+  state === State.CURRENT ? need in Need : state in State && (need === Need.EXISTING || need === Need.CHOSEN);
 
 /** Generations follow the clock, so that a decision also outranks those that a restored store has forgotten. */
 export const nextGeneration = (now: number, known: readonly number[]): number =>

@@ -1,36 +1,32 @@
 /** Brings the claims on a node and the identities on its disk into line. Neither overrules the other: a disagreement stays. */
-
-import {
-  isRetired,
-  lastGeneration,
-  type Successor,
-  type VolumeIdentity,
-} from '../../../base/containers/volume-identity.ts';
+import { isRetired, type Successor, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory, NodeVolume, VolumeOrder } from '../../rpc/index.ts';
 import { checkCopy } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { isOnNode, isWanted } from '../tasks.ts';
-import { donorsOn } from './adoption.ts';
+import { isOnNode } from '../tasks.ts';
+import { anonymousClaims } from './adoption.ts';
+import { decision } from './cases.ts';
 import {
-  type Claims,
   claimsIn,
   isCurrent,
+  isOrdered,
   isPath,
   isStale,
+  isUndecided,
+  isWriter,
   Kind,
   kinds,
   moveOf,
   Need,
-  newClaim,
-  Role,
   State,
   slotName,
   writeClaims,
 } from './claims.ts';
-import { wasRemoved } from './copies.ts';
-import { policyOf, serviceName, shares } from './data.ts';
+import { copyIn, wasRemoved } from './copies.ts';
+import { policyOf } from './data.ts';
+import { strayClaims } from './strays.ts';
 
 export type Mark = Extract<VolumeOrder, { op: 'mark' }>;
 
@@ -42,6 +38,24 @@ const hows: Partial<Record<State, Successor['how']>> = {
   [State.LEFT]: 'left',
 };
 
+/** A claim, and the answer of its node. */
+interface Facts {
+  readonly tx: ReadTransaction;
+  readonly claim: VolumeClaim;
+  readonly inventory: Inventory;
+  readonly copy: NodeVolume | undefined;
+  readonly identity: VolumeIdentity | undefined;
+  /** False for a node of 0.3.0. */
+  readonly hasIdentities: boolean;
+}
+
+/** Without `claim`, the store forgets the copy. `mark` is the identity that the disk should get. */
+interface Correction {
+  readonly claim?: VolumeClaim;
+  readonly mark?: VolumeIdentity;
+}
+const forget: Correction = {};
+
 /** @param before the claims when the node was asked. It may have answered too early for others. @returns the changes for its disk. */
 export function correctClaims(
   tx: WriteTransaction,
@@ -49,18 +63,126 @@ export function correctClaims(
   inventory: Inventory,
   before: ReadonlySet<VolumeClaim>,
 ): Mark[] {
-  const correction = new Correction(tx, nodeId, inventory);
-  const { all } = claimsIn(tx);
+  const uncorrected = claimsIn(tx);
+  const hasIdentities = hasFeature(tx.get('node', nodeId) ?? {}, 'volume-identity');
   const isOpen = (claim: VolumeClaim): boolean => before.has(claim) && !moveOf(tx, claim.volume, nodeId);
-  const unsure = new Set(all.flatMap((claim) => (claim.nodeId === nodeId && !isOpen(claim) ? claim.volume : [])));
-  writeClaims(
-    tx,
-    all.flatMap((claim) => (isOpen(claim) ? correction.of(claim) : claim)),
+  const marks = new Map<string, Mark>();
+  const corrected = uncorrected.all.flatMap((stored) => {
+    if (!isOpen(stored)) return stored;
+    if (stored.nodeId !== nodeId) return withoutFalseAlarm(stored, nodeId, inventory);
+    const { volume } = stored;
+    const copy = copyIn(inventory, volume);
+    const facts = {
+      tx,
+      claim: withDetails(tx, stored, copy),
+      inventory,
+      copy,
+      identity: copy?.identity,
+      hasIdentities,
+    };
+    const { claim, mark } = correctionOf(facts);
+    // The mark of a reader or a job yields to any other.
+    if (mark && !(marks.has(volume) && isCurrent(stored) && !isOwner(stored)))
+      marks.set(volume, { op: 'mark', volume, before: copy?.identity, after: mark });
+    return claim ?? [];
+  });
+  const unsure = new Set(uncorrected.ofNode(nodeId).flatMap((claim) => (isOpen(claim) ? [] : claim.volume)));
+  writeClaims(tx, corrected);
+  const strays = inventory.volumes.flatMap((copy) =>
+    unsure.has(copy.name) ? [] : strayClaims(tx, nodeId, copy, uncorrected),
   );
-  const strays = inventory.volumes.flatMap((copy) => (unsure.has(copy.name) ? [] : correction.ofStray(copy)));
-  writeClaims(tx, [...claimsIn(tx).all, ...strays, ...correction.ofAnonymous()]);
-  return [...correction.marks.values()];
+  writeClaims(tx, [...claimsIn(tx).all, ...strays, ...anonymousClaims(tx, nodeId, inventory)]);
+  return [...marks.values()];
 }
+
+/** The doctor warns that a claim's volume was created beside one on this node. That ends if the node has no such data. */
+function withoutFalseAlarm(claim: VolumeClaim, nodeId: string, inventory: Inventory): VolumeClaim {
+  if (!claim.beside.includes(nodeId)) return claim;
+  const copy = copyIn(inventory, claim.volume);
+  if (copy && !copy.isEmpty && !copy.identity?.successor) return claim;
+  return { ...claim, beside: claim.beside.filter((id) => id !== nodeId) };
+}
+
+/** Adds what earlier releases did not store, and what only the node knows. */
+function withDetails(tx: ReadTransaction, claim: VolumeClaim, copy: NodeVolume | undefined): VolumeClaim {
+  const userId = claim.userId || (tx.findByName('service', claim.service)?.id ?? unknownUser);
+  return changed(claim, { userId, ...(copy && { kind: kinds[copy.kind], plugin: copy.plugin ?? '' }) });
+}
+
+/** Only a plain volume on a node of 0.4.0 or later has an identity to compare. */
+function correctionOf(facts: Facts): Correction {
+  const { claim, copy, inventory, hasIdentities } = facts;
+  if (isPath(claim.volume))
+    return { claim: inventory.paths?.[claim.volume] === 'shared' ? changed(claim, { kind: Kind.FREE }) : claim };
+  if (claim.kind !== Kind.LOCAL) return copy || isInUse(facts) ? { claim } : forget;
+  // The copy gets its identity when its node has been upgraded.
+  if (copy && !hasIdentities) return { claim: claim.data === '' ? claim : changed(claim, { need: Need.CHOSEN }) };
+  if (isCurrent(claim)) return ofCurrent(facts);
+  const isUnused = isStale(claimsIn(facts.tx), claim.volume, claim.nodeId);
+  return ofStale({ ...facts, isUnused, next: successorOf(facts.tx, claim) });
+}
+
+const ofCurrent = decision<Facts, Correction>(
+  "What does a node's answer do to a current claim?",
+  {
+    'the claim learns the identity': ({ claim, identity }) => identity && claim.data === '' && settled(claim, identity),
+    // With a successor, the claim keeps its generation. So the copy that has replaced this one outranks it.
+    'the disk has the claimed data': ({ claim, identity }) =>
+      identity?.data === claim.data &&
+      identity.generation >= claim.generation &&
+      settled(claim, identity.successor ? claim : identity),
+    'the next task creates the copy': ({ claim }) => isOrdered(claim) && { claim },
+    // The node's own check tells whether the claim outranks the disk.
+    'the disk has yet to get the identity': ({ claim, copy, identity, inventory: { removals = [] } }) => {
+      const verdict = checkCopy(claim, { exists: copy !== undefined, identity, removals }, newObjectId());
+      const owner = isOwner(claim) && { owner: slotName(claim) };
+      return 'identity' in verdict && { claim, mark: { ...verdict.identity, ...owner } };
+    },
+    'the user has removed the copy, and no service waits for it': (facts) =>
+      isRemoved(facts) && !isInUse(facts) && !isAwaited(facts) && forget,
+    // They are a backup that the user has restored.
+    'the user has removed the copy, and put files into a new one': (facts) =>
+      isRemoved(facts) && !isInUse(facts) && facts.copy?.isEmpty === false && !facts.identity && forget,
+  },
+  // The copy is missing, or another one. The claim stays, so the slot's task waits and says why.
+  ({ claim }) => ({ claim }),
+);
+
+/** `isUnused`: no slot writes to the copy. `next`: the claim of the copy that has replaced it. */
+type StaleFacts = Facts & { readonly isUnused: boolean; readonly next: VolumeClaim | undefined };
+
+const ofStale = decision<StaleFacts, Correction>(
+  "What does a node's answer do to any other claim?",
+  {
+    'the copy is gone, and nobody needs it': (facts) =>
+      !facts.copy && (!isUndecided(facts.claim) || isRemoved(facts)) && forget,
+    // In this case and the next, strays.ts judges the copy as one that the store does not know.
+    'the disk has other data, or a later generation': ({ claim, copy, identity }) =>
+      copy && claim.data !== '' && (identity?.data !== claim.data || identity.generation > claim.generation) && forget,
+    'the copy is newer than its supposed successor': ({ claim, identity, next, isUnused }) =>
+      identity &&
+      next &&
+      identity.generation > next.generation &&
+      ['', next.data].includes(claim.data) &&
+      claim.state !== State.NEWER &&
+      isUnused &&
+      forget,
+    'the disk says what the claim says': ({ claim, identity }) =>
+      identity && (isRetired(identity) || identity.successor?.how === hows[claim.state]) && settled(claim, identity),
+    // A successor on its disk would stop that slot.
+    'another slot writes to the copy': ({ claim, identity, isUnused }) =>
+      identity && !isUnused && settled(claim, identity),
+    'the disk has yet to name the successor': ({ claim, copy, identity, next, isUnused }) => {
+      const how = hows[claim.state];
+      if (!copy || !how || !next || !isUnused) return false;
+      const generation = Math.max(next.generation, (identity?.generation ?? 0) + 1);
+      const successor = { how, nodeId: next.nodeId, node: next.hostname, generation };
+      return { claim, mark: { data: next.data, generation: 0, ...identity, successor } };
+    },
+  },
+  // The data may come back with its disk, for example. The claim stays until the user decides.
+  ({ claim }) => ({ claim }),
+);
 
 /** @returns the claim of the copy that has replaced a stale one, once its identity is known. */
 export function successorOf(tx: ReadTransaction, stale: VolumeClaim): VolumeClaim | undefined {
@@ -70,7 +192,7 @@ export function successorOf(tx: ReadTransaction, stale: VolumeClaim): VolumeClai
   const next =
     others.find((claim) => slotName(claim) === slotName(stale)) ??
     others.find((claim) => claim.data === stale.data && claim.data !== '') ??
-    others.find((claim) => claim.role === Role.WRITER) ??
+    others.find(isWriter) ??
     others[0];
   return next?.data ? next : undefined;
 }
@@ -81,164 +203,22 @@ function changed(claim: VolumeClaim, fields: Partial<VolumeClaim>): VolumeClaim 
   return isSame ? claim : { ...claim, ...fields };
 }
 
-class Correction {
-  /** By volume. */
-  readonly marks = new Map<string, Mark>();
-  readonly #tx: WriteTransaction;
-  readonly #nodeId: string;
-  readonly #inventory: Inventory;
-  readonly #copies: ReadonlyMap<string, NodeVolume>;
-  readonly #hasIdentities: boolean;
-  readonly #uncorrected: Claims;
+const settled = (claim: VolumeClaim, { data, generation }: VolumeIdentity): Correction => ({
+  claim: changed(claim, { data, generation, need: Need.EXISTING }),
+});
 
-  constructor(tx: WriteTransaction, nodeId: string, inventory: Inventory) {
-    this.#tx = tx;
-    this.#nodeId = nodeId;
-    this.#inventory = inventory;
-    this.#uncorrected = claimsIn(tx);
-    this.#copies = new Map(inventory.volumes.map((volume) => [volume.name, volume]));
-    this.#hasIdentities = hasFeature(tx.get('node', nodeId) ?? {}, 'volume-identity');
-  }
+const isOwner = (claim: VolumeClaim): boolean => isWriter(claim) && claim.service !== '';
+const isRemoved = ({ claim, inventory, hasIdentities }: Facts): boolean =>
+  !hasIdentities || wasRemoved(claim, inventory);
 
-  of(stored: VolumeClaim): VolumeClaim | [] {
-    const { volume } = stored;
-    const copy = this.#copies.get(volume);
-    if (stored.nodeId !== this.#nodeId) {
-      const isThere = copy && !copy.isEmpty && !copy.identity?.successor;
-      if (isThere || !stored.beside.includes(this.#nodeId)) return stored;
-      return { ...stored, beside: stored.beside.filter((id) => id !== this.#nodeId) };
-    }
-    const userId = stored.userId || (this.#tx.findByName('service', stored.service)?.id ?? unknownUser);
-    const claim = changed(stored, { userId, ...(copy && { kind: kinds[copy.kind], plugin: copy.plugin ?? '' }) });
-    if (isPath(volume))
-      return this.#inventory.paths?.[volume] === 'shared' ? changed(claim, { kind: Kind.FREE }) : claim;
-    if (claim.kind !== Kind.LOCAL) return copy || this.#isInUse(claim) ? claim : [];
-    // The copy gets its identity when its node has been upgraded.
-    if (copy && !this.#hasIdentities) return claim.data === '' ? claim : changed(claim, { need: Need.CHOSEN });
-    return isCurrent(claim) ? this.#ofCurrent(claim, copy) : this.#ofStale(claim, copy);
-  }
+const isInUse = ({ tx, claim }: Facts): boolean =>
+  isCurrent(claim) &&
+  tx
+    .tasksByNode(claim.nodeId)
+    .some((task) => isOnNode(task) && task.slot === claim.slot && task.serviceAnnotations?.name === claim.service);
 
-  #ofCurrent(claim: VolumeClaim, copy: NodeVolume | undefined): VolumeClaim | [] {
-    const identity = copy?.identity;
-    if (identity && (claim.data === '' || (identity.data === claim.data && identity.generation >= claim.generation))) {
-      const generation = identity.successor && claim.data !== '' ? claim.generation : identity.generation;
-      return changed(claim, { data: identity.data, generation, need: Need.EXISTING });
-    }
-    // The first task creates these.
-    if (claim.need === Need.EMPTY || claim.need === Need.ANY) return claim;
-    const facts = { exists: copy !== undefined, identity, removals: this.#inventory.removals ?? [] };
-    const verdict = checkCopy(claim, facts, newObjectId());
-    if ('identity' in verdict) {
-      const isOwner = claim.role === Role.WRITER && claim.service !== '';
-      if (isOwner || !this.marks.has(claim.volume))
-        this.#mark(claim.volume, identity, { ...verdict.identity, ...(isOwner && { owner: slotName(claim) }) });
-      return claim;
-    }
-    const service = this.#tx.findByName('service', claim.service);
-    const isAwaited = service?.id === claim.userId && policyOf(this.#tx, service) !== 'follow';
-    // Files in a new volume are a backup that the user has restored.
-    const isOver =
-      this.#wasRemoved(claim) && !this.#isInUse(claim) && (!isAwaited || (copy && !copy.isEmpty && !identity));
-    return isOver ? [] : claim;
-  }
-
-  #ofStale(claim: VolumeClaim, copy: NodeVolume | undefined): VolumeClaim | [] {
-    // The data may come back with its disk, and nobody has decided about it yet.
-    const isUndecided = claim.state === State.LEFT || claim.state === State.NEWER;
-    if (!copy) return isUndecided && !this.#wasRemoved(claim) ? claim : [];
-    const { identity } = copy;
-    const next = successorOf(this.#tx, claim);
-    const outranks =
-      identity && next && identity.generation > next.generation && (claim.data === '' || claim.data === next.data);
-    const isOther =
-      (outranks && claim.state !== State.NEWER && isStale(claimsIn(this.#tx), claim.volume, this.#nodeId)) ||
-      (claim.data !== '' && (identity?.data !== claim.data || identity.generation > claim.generation));
-    if (isOther) return [];
-    const how = hows[claim.state];
-    const isMarked = isRetired(identity) || identity?.successor?.how === how;
-    if (identity && (isMarked || !isStale(claimsIn(this.#tx), claim.volume, this.#nodeId)))
-      return changed(claim, { data: identity.data, generation: identity.generation, need: Need.EXISTING });
-    if (how && next && isStale(claimsIn(this.#tx), claim.volume, this.#nodeId)) {
-      const generation = Math.max(next.generation, (identity?.generation ?? 0) + 1);
-      const successor = { how, nodeId: next.nodeId, node: next.hostname, generation };
-      this.#mark(claim.volume, identity, { data: next.data, generation: 0, ...identity, successor });
-    }
-    return claim;
-  }
-
-  /** @returns claims for a copy of a slot's data that the store does not know. */
-  ofStray({ name: volume, identity }: NodeVolume): VolumeClaim[] {
-    const tx = this.#tx;
-    if (!identity || moveOf(tx, volume, this.#nodeId)) return [];
-    const { data, generation } = identity;
-    const claims = claimsIn(tx).ofVolume(volume);
-    const isExpected = tx
-      .tasksByNode(this.#nodeId)
-      .some(
-        (task) =>
-          isOnNode(task) &&
-          task.expectedVolumes.some((each) => each.volume === volume && each.generation === generation),
-      );
-    const isExplained = claims.some(
-      (claim) =>
-        claim.nodeId === this.#nodeId && (claim.data === '' || claim.data === data || claim.need === Need.EMPTY),
-    );
-    const current = claims.filter((claim) => isCurrent(claim) && claim.data === data);
-    // In a generation that the store has forgotten, the owner may have joined the copy of another slot.
-    const isRemembered = this.#uncorrected
-      .ofVolume(volume)
-      .some((claim) => claim.nodeId === this.#nodeId && claim.generation >= generation);
-    if (isExpected || (isExplained && isRemembered)) return [];
-    const common = { volume, nodeId: this.#nodeId, data, generation };
-    const ofOwner = claims.filter(
-      (claim) =>
-        isCurrent(claim) && claim.data !== '' && claim.nodeId !== this.#nodeId && slotName(claim) === identity.owner,
-    );
-    const related = isExplained ? ofOwner : [...current, ...ofOwner];
-    const [first] = related;
-    // One claim stops all slots of the same data. The owner may have come from other data.
-    const older = related.filter((claim) => claim.generation < generation);
-    const outdated = older.filter((claim, index) => index === 0 || claim.data !== data);
-    if (outdated.length > 0)
-      return outdated.map(({ service, slot }) => newClaim(tx, { ...common, state: State.NEWER, service, slot }));
-    if (isExplained || !first || identity.successor || lastGeneration(identity) === first.generation) return [];
-    return [
-      newClaim(tx, { ...common, state: State.LEFT, need: Need.CHOSEN, service: first.service, slot: first.slot }),
-    ];
-  }
-
-  /** Only the node knows the volumes of an image. */
-  ofAnonymous(): VolumeClaim[] {
-    const [tx, nodeId] = [this.#tx, this.#nodeId];
-    const owners = [...tx.tasksByNode(nodeId).filter(isWanted), ...donorsOn(tx, nodeId)];
-    return this.#inventory.volumes.flatMap(({ name: volume, slot: label }) => {
-      const task = label && owners.find((each) => `${each.serviceId}.${each.slot}` === label);
-      const service = task && tx.get('service', task.serviceId);
-      if (!task || !service || !shares(service) || claimsIn(tx).ofVolume(volume).some(isCurrent)) return [];
-      const { id } = service;
-      return newClaim(tx, {
-        volume,
-        nodeId,
-        service: serviceName(service),
-        slot: task.slot,
-        serviceId: id,
-        userId: id,
-      });
-    });
-  }
-
-  #mark(volume: string, before: VolumeIdentity | undefined, after: VolumeIdentity): void {
-    this.marks.set(volume, { op: 'mark', volume, before, after });
-  }
-
-  #wasRemoved(claim: VolumeClaim): boolean {
-    return !this.#hasIdentities || wasRemoved(claim, this.#inventory);
-  }
-
-  #isInUse(claim: VolumeClaim): boolean {
-    const tasks = isCurrent(claim) ? this.#tx.tasksByNode(this.#nodeId) : [];
-    return tasks.some(
-      (task) => isOnNode(task) && task.slot === claim.slot && task.serviceAnnotations?.name === claim.service,
-    );
-  }
+/** @returns whether the service that has used the copy still exists, and waits for its data. */
+function isAwaited({ tx, claim }: Facts): boolean {
+  const service = tx.findByName('service', claim.service);
+  return service?.id === claim.userId && policyOf(tx, service) !== 'follow';
 }

@@ -1,6 +1,6 @@
-/** Tells a node which copies a task may use, and explains it if the node's disk disagrees. */
+/** Tells a node which copies a task may use, and tells the user if one of them is new. */
 import { create } from '@bufbuild/protobuf';
-import { isRetired, lastGeneration } from '../../../base/containers/volume-identity.ts';
+import { isRetired, lastGeneration, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import {
   type ExpectedVolume,
@@ -8,19 +8,20 @@ import {
   type Task,
   type VolumeClaim,
 } from '../../../base/swarmkit/gen/objects_pb.js';
-import { checkCopy, type Expected, type Refusal } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { hasDefault } from '../defaults.ts';
 import { newVolume } from '../tasks.ts';
+import { askUser, decision } from './cases.ts';
 import {
   claimsIn,
+  claimsOn,
   isCurrent,
   isPath,
   isSettled,
   isStale,
+  isWriter,
   Kind,
   Need,
-  newerThan,
   nextGeneration,
   nodeName,
   Role,
@@ -53,7 +54,7 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
     const isExclusive = role === Role.WRITER && (policyOf(tx, slot.service) === 'wait' || Boolean(claim?.serviceId));
     const isKept = claim?.nodeId === nodeId && claim.need === Need.EXISTING && claim.userId === slot.service.id;
     let copy: Copy = { need: isPath(volume) && isKept ? Need.EXISTING : Need.ANY };
-    if (kind === Kind.LOCAL) copy = copyFor(situation, slot, datum, nodeId);
+    if (kind === Kind.LOCAL) copy = copyFor(copyFacts(situation, slot, datum, nodeId));
     return create(ExpectedVolumeSchema, { ...copy, volume, role, isExclusive });
   });
 }
@@ -68,46 +69,100 @@ export function expectedOfGlobal(tx: ReadTransaction, { spec, serviceId }: Task,
     );
 }
 
-function copyFor(situation: Situation, slot: SlotSpec, { volume, role }: Datum, nodeId: string): Copy {
-  const { tx, inventories, now } = situation;
-  const claims = claimsIn(tx);
-  const all = claims.ofVolume(volume);
-  const isOld = isStale(claims, volume, nodeId);
-  const here = all.filter((claim) => claim.nodeId === nodeId && isCurrent(claim) && !isOld);
-  const used = here.find((claim) => isSlot(claim, slot)) ?? here[0];
-  const copy = copyIn(inventories.get(nodeId), volume);
-  const identity = copy?.identity;
-  const generation = nextGeneration(now, generationsOf(claims, inventories, volume));
-  const former = all.find((claim) => isCurrent(claim) && isSlot(claim, slot));
-  // Tasks that fail over to one node together have to agree on their new copy.
-  const ordered = situation
-    .placed(volume)
-    .find((user) => user.nodeId === nodeId && (user.expected?.need ?? Need.EXISTING) !== Need.EXISTING)?.expected;
-  if (ordered && !used && ordered.generation >= lastGeneration(identity))
-    return { data: ordered.data, generation: ordered.generation, need: ordered.need, beside: ordered.beside };
-  const isValid = identity && !identity.successor && !isOld && (!used || used.data === identity.data);
-  // Also a failover to another slot's copy has to leave a trace on the disk.
-  if (isValid && role === Role.WRITER && former && former !== used)
-    return { data: identity.data, generation, need: Need.CHOSEN };
-  if (used)
-    return {
-      data: used.data,
-      generation: used.generation,
-      need: used.need,
-      beside: used === former ? [] : used.beside,
-    };
-  const unseen = unseenSuccessor(claims, inventories, volume);
-  if (unseen?.nodeId === nodeId) return { data: unseen.data, generation: unseen.generation };
-  const data = (role === Role.WRITER && former?.data) || newObjectId();
-  const hasLeft = all.some((claim) => claim.nodeId === nodeId && claim.state === State.LEFT && isSlot(claim, slot));
-  if (former && hasLeft && copy && !isRetired(identity)) return { data, generation, need: Need.CHOSEN };
-  const beside = former && role === Role.WRITER ? [] : besideOf(situation, volume, nodeId);
-  if (isOld || identity?.successor) return { data, generation, need: Need.EMPTY, beside };
-  const mayBeElsewhere = copy?.isEmpty !== false || unseen !== undefined;
-  if (identity) return { data: identity.data, generation: identity.generation, ...(mayBeElsewhere && { beside }) };
-  if (former && inventories.has(nodeId)) return { data, generation, need: Need.EMPTY, beside };
-  return { generation, need: Need.ANY, ...(mayBeElsewhere && { beside }) };
+interface CopyFacts extends Datum {
+  /** The slot's current claim, on any node. */
+  readonly former: VolumeClaim | undefined;
+  /** A current claim on this node's copy: the slot's own, or else another slot's. */
+  readonly used: VolumeClaim | undefined;
+  /** What a task that is placed on this node has been told to create or take over. */
+  readonly ordered: ExpectedVolume | undefined;
+  readonly hasAnswered: boolean;
+  readonly exists: boolean;
+  readonly identity: VolumeIdentity | undefined;
+  /** The store or the disk says that another copy has replaced this one. */
+  readonly isReplaced: boolean;
+  readonly wasLeftBySlot: boolean;
+  /** The successor of a copy on another node, if that names this node and the store does not know it. */
+  readonly unseen: Copy | undefined;
+  /** The generation that outranks all known ones. */
+  readonly generation: number;
+  /** For a copy that may lack the data: the nodes that may have it. */
+  readonly beside: () => string[];
+  readonly mayLackData: boolean;
 }
+
+function copyFacts(situation: Situation, slot: SlotSpec, datum: Datum, nodeId: string): CopyFacts {
+  const { tx, inventories, placed, now } = situation;
+  const [claims, { volume }] = [claimsIn(tx), datum];
+  const [here, copy] = [claimsOn(tx, volume, nodeId), copyIn(inventories.get(nodeId), volume)];
+  const former = claims.ofVolume(volume).find((claim) => isCurrent(claim) && isSlot(claim, slot));
+  const isOld = isStale(claims, volume, nodeId);
+  const users = isOld ? [] : here.filter(isCurrent);
+  const unseen = unseenSuccessor(claims, inventories, volume);
+  const orders = placed(volume).flatMap((user) => (user.nodeId === nodeId && user.expected) || []);
+  return {
+    ...datum,
+    former,
+    used: users.find((claim) => claim === former) ?? users[0],
+    ordered: orders.find(({ need }) => need !== Need.EXISTING),
+    hasAnswered: inventories.has(nodeId),
+    exists: copy !== undefined,
+    identity: copy?.identity,
+    isReplaced: isOld || copy?.identity?.successor !== undefined,
+    wasLeftBySlot: here.some((claim) => claim.state === State.LEFT && isSlot(claim, slot)),
+    unseen: unseen?.nodeId === nodeId ? { data: unseen.data, generation: unseen.generation } : undefined,
+    generation: nextGeneration(now, generationsOf(claims, inventories, volume)),
+    // A writer that fails over knows where its data is, and its remark says so.
+    beside: () => (former && isWriter(datum) ? [] : besideOf(situation, volume, nodeId)),
+    mayLackData: copy?.isEmpty !== false || unseen !== undefined,
+  };
+}
+
+const sameAs = ({ data, generation, need, beside }: Required<Copy>): Copy => ({ data, generation, need, beside });
+/** A writer's next copy continues its data, so that the generations of both copies can be compared. */
+const nextData = (facts: CopyFacts): string => (isWriter(facts) && facts.former?.data) || newObjectId();
+const newCopy = (facts: CopyFacts): Copy => ({
+  data: nextData(facts),
+  generation: facts.generation,
+  need: Need.EMPTY,
+  beside: facts.beside(),
+});
+const warningOf = ({ mayLackData, beside }: CopyFacts): Copy => (mayLackData ? { beside: beside() } : {});
+
+const copyFor = decision<CopyFacts, Copy>(
+  'Which copy does a task get on its node?',
+  {
+    'the slot returns to its own copy': ({ used, former }) =>
+      used && used === former && { ...sameAs(used), beside: [] },
+    // Tasks that go to one node together have to agree on their new copy.
+    'another task is about to create it': ({ ordered, used, identity }) =>
+      ordered && !used && ordered.generation >= lastGeneration(identity) && sameAs(ordered),
+    // The new generation is a trace on the disk, for a restored store that has forgotten the failover.
+    'a writer fails over to a valid copy': ({ role, former, identity, isReplaced, used, generation }) =>
+      role === Role.WRITER &&
+      former &&
+      identity &&
+      !isReplaced &&
+      (used ?? identity).data === identity.data && { data: identity.data, generation, need: Need.CHOSEN },
+    'the slot joins the copy of another slot': ({ used }) => used && sameAs(used),
+    'a copy on another node names this one as its successor': ({ unseen }) => unseen,
+    // Its earlier data is better than none.
+    'the slot fails over to a copy that it had left': (facts) =>
+      facts.former &&
+      facts.wasLeftBySlot &&
+      facts.exists &&
+      !isRetired(facts.identity) && { data: nextData(facts), generation: facts.generation, need: Need.CHOSEN },
+    // The node keeps the stale copy under another name.
+    'a stale copy is in the way': (facts) => facts.isReplaced && newCopy(facts),
+    'the node has a valid copy without a claim': (facts) =>
+      facts.identity && { data: facts.identity.data, generation: facts.identity.generation, ...warningOf(facts) },
+    'the slot fails over to a node without a copy': (facts) => facts.former && facts.hasAnswered && newCopy(facts),
+    // The node takes its valid copy, or creates one.
+    'the slot is new, or the node has not answered': (facts) =>
+      (!facts.former || !facts.hasAnswered) && { generation: facts.generation, need: Need.ANY, ...warningOf(facts) },
+  },
+  askUser,
+);
 
 /** @returns the other nodes that have a volume of this name, and then those that could not be asked. */
 function besideOf({ tx, inventories }: Situation, volume: string, nodeId: string): string[] {
@@ -165,98 +220,4 @@ export function remarkOf(
     ),
   ];
   return remarks.length > 0 ? newVolume + remarks.join(', ') : '';
-}
-
-/** @returns why the node would not start a task with these volumes, and what the user can do. */
-export function disagreementOf(
-  { tx, inventories }: Pick<Situation, 'tx' | 'inventories'>,
-  volumes: readonly Expected[],
-  nodeId: string,
-): Refusal | undefined {
-  const inventory = inventories.get(nodeId);
-  const node = tx.get('node', nodeId);
-  const name = nodeName(tx, nodeId);
-  for (const expected of volumes) {
-    const { volume } = expected;
-    const newer = newerThan(claimsIn(tx), expected);
-    const copy = copyIn(inventory, volume);
-    let refusal: Refusal | undefined = newer && { fault: 'replaced', text: 'is not the newest copy' };
-    if (
-      !refusal &&
-      inventory &&
-      node &&
-      hasFeature(node, 'volume-identity') &&
-      !isPath(volume) &&
-      (copy?.kind ?? 'local') === 'local'
-    ) {
-      const facts = { exists: copy !== undefined, identity: copy?.identity, removals: inventory.removals ?? [] };
-      const verdict = checkCopy(expected, facts, '');
-      if ('fault' in verdict) refusal = verdict;
-    }
-    if (isRival(tx, volume, nodeId)) refusal ??= { fault: 'lost', text: 'is newer than the copy that its service has' };
-    if (!refusal) continue;
-    const newest = newestOf(tx, inventories, expected);
-    const remedy = remedyFor({ tx, inventories }, volume, nodeId, newest);
-    return {
-      fault: newest ? 'replaced' : refusal.fault,
-      text: `volume ${volume} on ${name} ${refusal.text}: ${remedy}`,
-    };
-  }
-  return undefined;
-}
-
-/** @returns whether a copy waits for the user's choice. One that another slot has written all along stays in use. */
-function isRival(tx: ReadTransaction, volume: string, nodeId: string): boolean {
-  const here = claimsIn(tx)
-    .ofVolume(volume)
-    .filter((claim) => claim.nodeId === nodeId);
-  const written = here.flatMap((claim) => (isCurrent(claim) && claim.role === Role.WRITER ? claim.data : []));
-  return here.some(({ state, data }) => state === State.NEWER && !written.includes(data));
-}
-
-/** A newer copy may have begun empty. So only one that a move or a user has put in this one's place is recommended. */
-function remedyFor(
-  { tx, inventories }: Pick<Situation, 'tx' | 'inventories'>,
-  volume: string,
-  nodeId: string,
-  newest: string | undefined,
-): string {
-  const assign = (target: string): string => `"skein volume assign --from ${nodeName(tx, nodeId)} ${volume} ${target}"`;
-  if (newest === undefined || newest === nodeId)
-    return `mount its disk, or choose a copy or an imported backup with ${assign('NODE')}, or no data with its flag --empty`;
-  // `assign` decides about all volumes of a slot at once.
-  const claims = claimsIn(tx)
-    .ofVolume(volume)
-    .flatMap((claim) =>
-      claim.nodeId === nodeId && isCurrent(claim) ? claimsIn(tx).ofSlot(claim.service, claim.slot) : [],
-    );
-  const isSplit = claims.some(
-    (claim) => isCurrent(claim) && claim.kind === Kind.LOCAL && newestOf(tx, inventories, claim) !== newest,
-  );
-  const identity = copyIn(inventories.get(nodeId), volume)?.identity;
-  const there = nodeName(tx, newest);
-  const successor = identity?.successor?.nodeId === newest ? identity.successor : undefined;
-  const choice = `compare them in "skein volume ls --cluster", and choose with ${assign('NODE')}`;
-  // A move may have failed after it had sealed its source.
-  const target = copyIn(inventories.get(newest), volume);
-  if (successor && target && (target.identity?.generation ?? 0) < successor.generation)
-    return `${there} has only an older one: ${choice}`;
-  if (successor?.how === 'moved' && target && target.identity?.data !== identity?.data)
-    return `${there} has another one of that name: ${choice}`;
-  return isRetired(identity) && successor && !isSplit
-    ? `the newest one is on ${there}: use it with ${assign(there)}, or name another node if that copy is lost for good`
-    : `${there} has a newer one: ${choice}`;
-}
-
-/** @returns the node whose copy has followed the expected one, as far as the nodes and the store tell. */
-function newestOf(tx: ReadTransaction, inventories: Inventories, expected: Expected): string | undefined {
-  const places = copiesOf(inventories, expected.volume).flatMap(({ nodeId, identity }) =>
-    identity && (identity.data === expected.data || expected.data === '')
-      ? (identity.successor ?? { ...identity, nodeId })
-      : [],
-  );
-  return [...places, newerThan(claimsIn(tx), expected) ?? []]
-    .flat()
-    .filter(({ generation }) => generation > expected.generation)
-    .sort((a, b) => b.generation - a.generation)[0]?.nodeId;
 }

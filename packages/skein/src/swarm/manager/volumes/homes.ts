@@ -4,8 +4,9 @@ import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { satisfiesPlacement } from '../tasks.ts';
+import { askUser, decision } from './cases.ts';
 import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role, slotName } from './claims.ts';
-import { copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
+import { type Copy, copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
 import { createdPaths, dataOf, policyOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
 import { isSlot, ownersOf, type PlacedWith, type User, usersOf } from './users.ts';
 
@@ -82,6 +83,24 @@ export function homesOf(
   ];
 }
 
+/** What a slot without a claim knows about a volume. The lists hold node IDs. */
+interface Heritage {
+  readonly volume: string;
+  /** The nodes whose copies name the slot as their owner, newest first. */
+  readonly owned: readonly string[];
+  readonly unseen: string | undefined;
+  /** The nodes on which slots write, or wrote, the volume. */
+  readonly written: readonly string[];
+  /** The nodes whose valid copy has files, and no later generation elsewhere. */
+  readonly filled: readonly string[];
+  readonly empty: readonly string[];
+  /** The nodes with a valid copy, or with any user. */
+  readonly all: readonly string[];
+  readonly fits: (nodeId: string) => boolean;
+  /** The slot has to run beside the other writers. */
+  readonly mustJoin: boolean;
+}
+
 function inherited(
   tx: ReadTransaction,
   slot: SlotSpec,
@@ -90,52 +109,69 @@ function inherited(
   users: readonly User[],
 ): Home[] {
   const { service } = slot;
-  const claims = claimsIn(tx);
   const copies = copiesOf(inventories, volume);
-  const valid = copies.filter(({ identity, nodeId }) => !identity?.successor && !isStale(claims, volume, nodeId));
+  const valid = copies.filter(({ identity, nodeId }) => !identity?.successor && !isStale(claimsIn(tx), volume, nodeId));
+  const outdated = valid.filter((copy) => valid.some((other) => isLater(other, copy))).map(idOf);
+  const filled = valid.filter(
+    ({ isEmpty, kind, nodeId }) => !isEmpty && kind === 'local' && !outdated.includes(nodeId),
+  );
   const writers = users.filter((user) => user.role === Role.WRITER && ties(tx, user.kind, service));
-  // Two databases on one directory destroy it. Only services that ask for it go to a copy that others use.
-  const others = writers.filter((user) => !isSlot(user, slot) && tx.findByName('service', user.service));
-  const taken = new Set(shares(service) ? [] : others.map(idOf));
-  const fits = (nodeId: string): boolean => {
-    const isFree = copies.some((copy) => copy.nodeId === nodeId && !ties(tx, kinds[copy.kind], service));
-    return !taken.has(nodeId) && !isFree && !breaksConstraints(tx.get('node', nodeId), slot);
-  };
-  const outdated = valid
-    .filter(({ identity: own }) =>
-      valid.some(({ identity }) => own && identity?.data === own.data && identity.generation > own.generation),
-    )
-    .map(idOf);
-  const filled = valid
-    .filter(({ isEmpty, kind, nodeId }) => !isEmpty && kind === 'local' && !outdated.includes(nodeId))
-    .map(idOf);
+  const owner = writers.find((user) => user.isOwner && isSlot(user, slot) && filled.map(idOf).includes(user.nodeId));
   // An outdated copy still names its last writer. With `wait`, it counts, so that the user has to choose.
   const isPast = ({ isOwner = false, nodeId }: User): boolean =>
     isOwner && outdated.includes(nodeId) && policyOf(tx, service) !== 'wait';
-  const known = [...new Set(writers.filter((user) => !isPast(user)).map(idOf))];
-  const isEmpty = (nodeId: string): boolean => copies.some((copy) => copy.nodeId === nodeId && copy.isEmpty);
-  const isShared = copies.some(({ kind }) => kind === 'free');
-  const unseen = unseenSuccessor(claims, inventories, volume);
-  // A slot that the store has forgotten may have left that copy for another, even one that a second slot claims.
-  const owner = writers.find((user) => user.isOwner && isSlot(user, slot) && filled.includes(user.nodeId));
-  const owned = valid
-    .filter(({ identity, nodeId }) => owner && identity?.owner === slotName(owner) && filled.includes(nodeId))
-    .sort((a, b) => lastGeneration(b.identity) - lastGeneration(a.identity));
-  const choices: Omit<Home, 'volume'>[] = [
-    { origin: 'own', nodeIds: owned.map(idOf).slice(0, 1) },
-    { origin: 'known', nodeIds: unseen ? [unseen.nodeId] : [] },
-    { origin: 'known', nodeIds: known.filter((nodeId) => fits(nodeId) && !isEmpty(nodeId)) },
-    { origin: 'found', nodeIds: filled.filter(fits) },
-    { origin: 'known', nodeIds: known.filter(fits) },
-    { origin: 'known', nodeIds: shares(service) && !isShared && filled.some((id) => known.includes(id)) ? known : [] },
-    { origin: 'preferred', nodeIds: [...new Set([...users, ...valid].map(idOf))].filter(fits) },
-    { origin: 'known', nodeIds: shares(service) && !isShared ? known : [] },
-  ];
-  return choices
-    .filter(({ nodeIds }) => nodeIds.length > 0)
-    .map((home) => ({ volume, ...home }))
-    .slice(0, 1);
+  // Two databases on one directory destroy it. Only services that ask for it go to a copy that others use.
+  const taken = writers.filter(
+    (user) => !shares(service) && !isSlot(user, slot) && tx.findByName('service', user.service),
+  );
+  const closed = [...taken, ...copies.filter(({ kind }) => !ties(tx, kinds[kind], service))].map(idOf);
+  const homes = homeOfNewSlot({
+    volume,
+    owned: filled
+      .filter(({ identity }) => owner && identity?.owner === slotName(owner))
+      .sort((a, b) => lastGeneration(b.identity) - lastGeneration(a.identity))
+      .map(idOf),
+    unseen: unseenSuccessor(claimsIn(tx), inventories, volume)?.nodeId,
+    written: [...new Set(writers.filter((user) => !isPast(user)).map(idOf))],
+    filled: filled.map(idOf),
+    empty: copies.filter(({ isEmpty }) => isEmpty).map(idOf),
+    all: [...new Set([...users, ...valid].map(idOf))],
+    fits: (nodeId) => !closed.includes(nodeId) && !breaksConstraints(tx.get('node', nodeId), slot),
+    mustJoin: shares(service) && !copies.some(({ kind }) => kind === 'free'),
+  });
+  return homes.map((home) => ({ ...home, volume }));
 }
+
+const isLater = ({ identity: a }: Copy, { identity: b }: Copy): boolean =>
+  a !== undefined && a.data === b?.data && a.generation > b.generation;
+
+const among = (origin: Home['origin'], nodeIds: readonly string[]): Omit<Home, 'volume'>[] | false =>
+  nodeIds.length > 0 && [{ origin, nodeIds }];
+
+const homeOfNewSlot = decision<Heritage, Omit<Home, 'volume'>[]>(
+  'Where is the data of a slot without a claim?',
+  {
+    // A restored store has forgotten the slot.
+    'a copy names the slot as its owner': ({ owned }) => among('own', owned.slice(0, 1)),
+    'a copy names a successor that is out of sight': ({ unseen }) => among('known', unseen ? [unseen] : []),
+    'another slot has written files that this one may use': ({ written, fits, empty }) =>
+      among(
+        'known',
+        written.filter((id) => fits(id) && !empty.includes(id)),
+      ),
+    // The user has imported them, for example.
+    'a copy without a writer has files': ({ filled, fits }) => among('found', filled.filter(fits)),
+    'another slot has a copy that is still empty': ({ written, fits }) => among('known', written.filter(fits)),
+    // The slot then waits, and its reason names the constraint.
+    'the files that the slot shares are on a node that it excludes': ({ mustJoin, filled, written }) =>
+      mustJoin && filled.some((id) => written.includes(id)) && among('known', written),
+    'a node has an empty copy, or a reader': ({ all, fits }) => among('preferred', all.filter(fits)),
+    'the writers that the slot shares with are on a node that it excludes': ({ mustJoin, written }) =>
+      mustJoin && among('known', written),
+    'no copy is meant for the slot, so it gets a new one': ({ all, fits }) => !all.some(fits) && [],
+  },
+  askUser,
+);
 
 /** A sharing slot goes to a directory that has files, and never to a node that would create it in its place. */
 function ofPath(

@@ -1,14 +1,17 @@
 /** Finds what stands in the way of a move before anything is copied, and plans the moves of a drain. */
 import type { DrainPlan, SlotName } from '../../../base/engine-api/index.ts';
 import { hasFeature } from '../../../base/index.ts';
-import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { humanSize } from '../../../base/text/size.ts';
+import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import type { NodeLoad } from '../scheduler/node-load.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
+import { decision } from './cases.ts';
 import {
   claimsIn,
+  claimsOn,
   isCurrent,
   isPath,
   isSettled,
@@ -24,7 +27,7 @@ import {
 } from './claims.ts';
 import { copyIn, type Inventories, unseenSuccessor, wasRemoved } from './copies.ts';
 import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from './data.ts';
-import { disagreementOf } from './expected.ts';
+import { disagreementOf } from './disagreement.ts';
 import { type Group, groupOf } from './groups.ts';
 import { describeVolume } from './homes.ts';
 import { placedOn } from './users.ts';
@@ -91,47 +94,10 @@ export class MovePlanner {
     return undefined;
   }
 
-  /** Plans the move, unless something is in its way. @returns that. */
+  /** Plans the move. @returns why it is impossible, or undefined. */
   reserve(group: Group, to: string): string | undefined {
-    const tx = this.#tx;
-    const name = nodeName(tx, to);
-    const lacking = this.#hostObstacle(to);
-    if (lacking) return lacking;
-    const stateOf = (path: string, nodeId: string) => this.#inventories.get(nodeId)?.paths?.[path];
-    const lost = this.#slotsOf(group)
-      .flatMap(createdPaths)
-      .find((path) => stateOf(path, group.nodeId) === 'filled' && stateOf(path, to) === 'missing');
-    if (lost) return `${name} lacks the path ${lost}, and would get an empty one: copy it there, or create it`;
-    const uncopied = this.uncopied(group);
-    for (const volume of group.volumes.filter((each) => !uncopied.includes(each))) {
-      const claims = claimsIn(tx)
-        .ofVolume(volume)
-        .filter(({ nodeId }) => nodeId === to);
-      const copy = this.#copy(volume, to);
-      const user = claims.find((claim) => isCurrent(claim) && userOf(tx, claim)) ?? placedOn(tx, to, volume)[0];
-      const inUse = user ? slotName(user) : copy?.users[0]?.name;
-      if (inUse || moveOf(tx, volume, to))
-        return `${name} has a volume ${volume} of its own, for ${inUse ?? 'another move'}: choose another node`;
-      const missing = claims.find(
-        (claim) => !copy && isCurrent(claim) && isSettled(claim) && !wasRemoved(claim, this.#inventories.get(to)),
-      );
-      if (missing)
-        return `volume ${volume}${missing.service && ` of ${slotName(missing)}`} is missing on ${name}: mount its disk, or give it up with "skein volume rm --node ${name} ${volume}"`;
-      const isStale = claims.length > 0 && claims.every(({ state }) => state === State.MOVED);
-      if (claims.some(({ state }) => state === State.NEWER || (state === State.LEFT && !copy)))
-        return `${name} has another volume ${volume} that nobody has decided about: see "skein volume ls --cluster"`;
-      if (copy && !isStale && !(copy.isEmpty && copy.kind === 'local' && claims.length === 0))
-        return `${name} has another volume ${volume}, which the move would replace: remove it with "skein volume rm --node ${name} ${volume}"`;
-    }
-    const bytes = this.bytesOf(group);
-    const needed = bytes + Math.min(Math.max(bytes / 10, spare.least), spare.most);
-    const arriving = movesIn(tx).reduce(
-      (sum, move) => sum + (move.to === to && move.phase < Phase.INSTALL ? Number(move.bytes) : 0),
-      0,
-    );
-    const free = Math.max(0, (this.#inventories.get(to)?.freeBytes ?? 0) - (this.#planned.get(to) ?? 0) - arriving);
-    if (needed > free)
-      return `${name} has ${humanSize(free)} free, and the move needs ${humanSize(needed)}: make room, or choose another node`;
+    const obstacle = this.#hostObstacle(to) ?? this.#filesObstacle(group, to) ?? this.#spaceObstacle(group, to);
+    if (obstacle) return obstacle;
     const load = this.#simulation.loads.find(({ node }) => node.id === to);
     const refusal =
       load &&
@@ -139,9 +105,47 @@ export class MovePlanner {
         this.#slotsOf(group).map((slot) => this.#simulation.taskOf(slot)),
         load,
       );
-    if (refusal) return `${name} does not fit: ${refusal}`;
-    this.#planned.set(to, (this.#planned.get(to) ?? 0) + bytes);
+    if (refusal) return `${nodeName(this.#tx, to)} does not fit: ${refusal}`;
+    this.#planned.set(to, (this.#planned.get(to) ?? 0) + this.bytesOf(group));
     return undefined;
+  }
+
+  #filesObstacle(group: Group, to: string): string | undefined {
+    const [tx, inventory, name] = [this.#tx, this.#inventories.get(to), nodeName(this.#tx, to)];
+    const lost = this.#slotsOf(group)
+      .flatMap(createdPaths)
+      .find(
+        (path) =>
+          this.#inventories.get(group.nodeId)?.paths?.[path] === 'filled' && inventory?.paths?.[path] === 'missing',
+      );
+    if (lost) return `${name} lacks the path ${lost}, and would get an empty one: copy it there, or create it`;
+    const uncopied = this.uncopied(group);
+    return group.volumes
+      .filter((volume) => !uncopied.includes(volume))
+      .map((volume) =>
+        targetObstacle({
+          tx,
+          volume,
+          to,
+          name,
+          inventory,
+          copy: this.#copy(volume, to),
+          claims: claimsOn(tx, volume, to),
+        }),
+      )
+      .find(Boolean);
+  }
+
+  #spaceObstacle(group: Group, to: string): string | undefined {
+    const bytes = this.bytesOf(group);
+    const needed = bytes + Math.min(Math.max(bytes / 10, spare.least), spare.most);
+    const arriving = movesIn(this.#tx).reduce(
+      (sum, move) => sum + (move.to === to && move.phase < Phase.INSTALL ? Number(move.bytes) : 0),
+      0,
+    );
+    const free = Math.max(0, (this.#inventories.get(to)?.freeBytes ?? 0) - (this.#planned.get(to) ?? 0) - arriving);
+    if (needed <= free) return undefined;
+    return `${nodeName(this.#tx, to)} has ${humanSize(free)} free, and the move needs ${humanSize(needed)}: make room, or choose another node`;
   }
 
   drain(nodeId: string): DrainPlan {
@@ -229,6 +233,49 @@ export class MovePlanner {
     return copyIn(this.#inventories.get(nodeId), volume);
   }
 }
+
+/** The target's copy of a volume, if it has one, and the claims on that copy. */
+interface Target {
+  readonly tx: ReadTransaction;
+  readonly volume: string;
+  readonly to: string;
+  readonly name: string;
+  readonly inventory: Inventory | undefined;
+  readonly copy: NodeVolume | undefined;
+  readonly claims: readonly VolumeClaim[];
+}
+
+/** '' if the move may go ahead. */
+const targetObstacle = decision<Target, string>(
+  'May a move put a volume on its target?',
+  {
+    'a slot, a container or another move uses the name there': ({ tx, volume, to, name, copy, claims }) => {
+      const slot = claims.find((claim) => isCurrent(claim) && userOf(tx, claim)) ?? placedOn(tx, to, volume)[0];
+      const user = slot ? slotName(slot) : (copy?.users[0]?.name ?? (moveOf(tx, volume, to) && 'another move'));
+      return user && `${name} has a volume ${volume} of its own, for ${user}: choose another node`;
+    },
+    // Its disk would hide the moved copy when it is mounted again.
+    'a claimed copy is missing there': ({ volume, name, inventory, copy, claims }) => {
+      const missing =
+        !copy && claims.find((each) => isCurrent(each) && isSettled(each) && !wasRemoved(each, inventory));
+      return (
+        missing &&
+        `volume ${volume}${missing.service && ` of ${slotName(missing)}`} is missing on ${name}: mount its disk, or give it up with "skein volume rm --node ${name} ${volume}"`
+      );
+    },
+    'nobody has decided about a copy there': ({ volume, name, copy, claims }) =>
+      claims.some(({ state }) => state === State.NEWER || (state === State.LEFT && !copy)) &&
+      `${name} has another volume ${volume} that nobody has decided about: see "skein volume ls --cluster"`,
+    'the target has no copy': ({ copy }) => !copy && '',
+    // The target checks that the files have not changed since.
+    'an earlier move has taken the data from there': ({ claims }) =>
+      claims.length > 0 && claims.every(({ state }) => state === State.MOVED) && '',
+    'the copy there is empty and unused': ({ copy, claims }) =>
+      copy?.isEmpty && copy.kind === 'local' && claims.length === 0 && '',
+  },
+  ({ volume, name }) =>
+    `${name} has another volume ${volume}, which the move would replace: remove it with "skein volume rm --node ${name} ${volume}"`,
+);
 
 export const nameOfSlot = ({ serviceId, serviceAnnotations, slot }: Task): SlotName => ({
   Name: slotName({ service: serviceAnnotations?.name ?? '', slot }),

@@ -1,29 +1,15 @@
 import { hasFeature } from '../../../base/index.ts';
 import type { Node, Service, Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import type { Expected } from '../../spec/index.ts';
-import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../store/index.ts';
+import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isWanted } from '../tasks.ts';
 import { byRecency, donorsOn, hasRun, runs } from './adoption.ts';
-import {
-  asStale,
-  claimsIn,
-  isCurrent,
-  isPath,
-  isSettled,
-  Kind,
-  maximumClaims,
-  Need,
-  newClaim,
-  Role,
-  State,
-  writeClaims,
-} from './claims.ts';
+import { claimsIn, isCurrent, isOrdered, isSettled, isUndecided, Kind, maximumClaims, writeClaims } from './claims.ts';
 import { successorOf } from './corrections.ts';
-import { mountedBy, type SlotSpec, serviceName, shares, slotSpecOf, ties } from './data.ts';
+import { mountedBy, shares, slotSpecOf } from './data.ts';
+import { withClaims } from './starts.ts';
 import { canBeAsked, type Survey } from './survey.ts';
-import { isSlot } from './users.ts';
 
 /** How often nodes are asked while a claim is unconfirmed, or a copy that a slot has left may be removed. */
 const confirmMs = 5_000;
@@ -122,60 +108,12 @@ const hasReturned = ({ table, action, object, previous }: StoreEvent): boolean =
 
 /** @returns whether the node's disk has yet to show what the claim says, or the user may remove a copy that a slot has left. */
 function isWatched(tx: ReadTransaction, claim: VolumeClaim): boolean {
-  if (claim.state === State.LEFT || claim.state === State.NEWER) return true;
+  if (isUndecided(claim)) return true;
   if (
     claim.kind !== Kind.LOCAL ||
     isSettled(claim) ||
     !hasFeature(tx.get('node', claim.nodeId) ?? {}, 'volume-identity')
   )
     return false;
-  return isCurrent(claim) ? claim.need !== Need.EMPTY && claim.need !== Need.ANY : successorOf(tx, claim) !== undefined;
-}
-
-/** @returns what a claim says about the copy on which a task has begun to run. */
-function copyOf({
-  data = '',
-  generation = 0,
-  need = Need.ANY,
-}: Partial<Expected> = {}): Pick<VolumeClaim, 'data' | 'generation' | 'need'> {
-  if (need === Need.ANY) return { data, generation, need: Need.EXISTING };
-  return { data, generation, need: need === Need.EMPTY ? Need.CREATED : need };
-}
-
-/** @param isLatest false for a task that the slot may have given up since. It only fills gaps. */
-function withClaims(
-  tx: WriteTransaction,
-  before: readonly VolumeClaim[],
-  slot: SlotSpec,
-  { nodeId, expectedVolumes }: Task,
-  isLatest: boolean,
-): readonly VolumeClaim[] {
-  const [service, userId] = [serviceName(slot.service), slot.service.id];
-  let claims = before;
-  for (const { volume, kind, role } of mountedBy(tx, slot)) {
-    const expected = expectedVolumes.find((each) => each.volume === volume);
-    const former = claims.find((claim) => claim.volume === volume && isSlot(claim, slot) && isCurrent(claim));
-    // Two tasks of a slot may fail over at once. The later decision counts.
-    const isOvertaken = role === Role.WRITER && expected?.data && former && expected.generation < former.generation;
-    if (former && former.nodeId !== nodeId && (!isLatest || isOvertaken)) continue;
-    if (former?.nodeId === nodeId && (!expected || !isLatest || expected.generation <= former.generation)) {
-      const isCreated = isPath(volume) || expected?.generation === former.generation;
-      const { need } = isCreated ? copyOf(isPath(volume) ? {} : former) : former;
-      if (former.role !== role || former.userId !== userId || former.need !== need)
-        claims = claims.map((claim) => (claim === former ? { ...claim, role, userId, need } : claim));
-      continue;
-    }
-    const isLeft = former?.nodeId !== nodeId && ties(tx, kind, slot.service) && !isPath(volume) && role !== Role.READER;
-    const isFresh = expected !== undefined && expected.need !== Need.EXISTING && expected.need !== Need.ANY;
-    const others = claims.flatMap((claim) => {
-      if (claim === former) return isLeft ? asStale(claim, State.LEFT) : [];
-      if (claim.volume !== volume || claim.nodeId !== nodeId) return claim;
-      // A task of an earlier leader may run on a stale copy, which is not made valid by that.
-      if (role !== Role.WRITER && !isFresh) return claim;
-      return claim.service === '' || isSlot(claim, slot) || (isFresh && !isCurrent(claim)) ? [] : claim;
-    });
-    const fields = { volume, kind, role, nodeId, service, slot: slot.slot, userId, serviceId: former?.serviceId ?? '' };
-    claims = [...others, newClaim(tx, { ...fields, ...copyOf(expected), beside: expected?.beside ?? [] })];
-  }
-  return claims;
+  return isCurrent(claim) ? !isOrdered(claim) : successorOf(tx, claim) !== undefined;
 }
