@@ -1,5 +1,5 @@
 /** The node's check before each start: a task gets only the copies of its volumes that the manager has meant. */
-import { ifCode, newObjectId } from '../../base/index.ts';
+import { ifCode, ignoring, newObjectId } from '../../base/index.ts';
 import { type Task, VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
 import { userFiles } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
@@ -10,7 +10,7 @@ import { containerIdOf } from './names.ts';
 /** @throws TemporaryError that says why the task waits. */
 export async function checkVolumes(
   task: Task,
-  runtime: Pick<ContainerRuntime, 'volumes' | 'running'>,
+  runtime: Pick<ContainerRuntime, 'volumes' | 'running' | 'state'>,
   step: Step,
 ): Promise<void> {
   const { volumes } = runtime;
@@ -32,7 +32,9 @@ export async function checkVolumes(
       if (volume && (volume.Driver !== 'local' || volumeKind(volume.Options ?? {}, volume.Labels ?? {}) !== 'local'))
         return undefined;
       const users = volumes.users(name).filter((id) => id !== containerIdOf(task.id));
-      const [isKnown, isBusy] = [users.length > 0, runtime.running().some(({ id }) => users.includes(id))];
+      // A container that is still being created uses the volume before that exists.
+      const isKnown = users.some((id) => ignoring(['NotFound'], () => runtime.state(id)) !== undefined);
+      const isBusy = runtime.running().some(({ id }) => users.includes(id));
       const facts = { exists: volume !== undefined, identity, removals: volumes.removals(), isKnown, isBusy };
       const admission = admit(task, expected, facts, step, newObjectId());
       if ('refusal' in admission) throw new TemporaryError(admission.refusal);
