@@ -14,7 +14,7 @@ import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode, type SwarmNode } from '../swarm/node/index.ts';
 import { NodeVolumes } from '../swarm/rpc/index.ts';
 import { serveExecs, TaskExecs } from '../tasks/exec/index.ts';
-import { Attachments, ContainerExecutor, parseGenericResource } from '../tasks/executor/index.ts';
+import { Attachments, ContainerExecutor, notePresentDisks, parseGenericResource } from '../tasks/executor/index.ts';
 import { ClusterPulls, ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
@@ -88,6 +88,8 @@ export async function openSwarm(
   const nodeVolumes = new NodeVolumes(queries);
   // Before the swarm opens: its manager asks this host at once.
   serveVolumes({ queries, runtime, mayOrder: (caller) => diagnosis.mayOrder(caller), logger: log('volumes') });
+  // A mount that hangs must not delay the start.
+  void notePresentDisks(runtime, log('volumes'));
   const genericResources = settings['node-generic-resources'].map(parseGenericResource);
   const policyFeatures = policyPlugins(host, log('policy'));
   const places = placeStore({

@@ -7,6 +7,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { newHexId, SkeinError } from '../../base/index.ts';
 import { partOf } from '../../base/testing.ts';
 import { ArrivalStore } from '../../runtime/container/mounts/arrivals.ts';
+import { DiskNotes } from '../../runtime/container/mounts/disks.ts';
 import { defaultHostConfig } from '../../runtime/container/testing/containers.ts';
 import type {
   ContainerFiles,
@@ -264,6 +265,7 @@ export class FakeRuntime implements ContainerRuntime {
     },
     size: async () => 0,
     arrivals: new ArrivalStore('/nonexistent'),
+    disks: new DiskNotes('/nonexistent', async () => undefined),
     onUse: () => new DisposableStack(),
     identityOf: () => undefined,
     identify: async () => undefined,

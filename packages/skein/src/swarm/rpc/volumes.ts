@@ -75,6 +75,8 @@ export const volumeOrder = z.discriminatedUnion('op', [
   z.object({ op: z.literal('mark'), volume: name, before: identityShape.optional(), after: identityShape }),
   z.object({ op: z.literal('discard'), move }),
   z.object({ op: z.literal('remove'), volume: name }),
+  /** The user gives up the missing disks of these volumes and paths. Only for a node that has listed them. */
+  z.object({ op: z.literal('forget-disks'), volumes: z.array(z.string()) }),
   z.object({ op: z.literal('export'), volume: name, onlyValid: z.boolean().optional() }),
   z.object({ op: z.literal('import'), volume: name }),
 ]);
@@ -109,6 +111,8 @@ const hostShape = z.object({
   /** The moves that have left files here. */
   arrivals: z.array(move),
   removals: z.array(removalShape).optional(),
+  /** By volume or path: which disk is not mounted. The list leaves out such a volume, unless it has driver options. */
+  missingDisks: strings.optional(),
   /** `shared`: on a network's file system. A path that does not answer is left out. */
   paths: z.record(z.string(), z.enum(['missing', 'empty', 'filled', 'shared'])).optional(),
 });
@@ -155,7 +159,7 @@ export class NodeVolumes {
   /** Carries out an order that has no result. */
   async order(
     nodeId: string,
-    order: Extract<VolumeOrder, { op: 'install' | 'mark' | 'discard' | 'remove' }>,
+    order: Extract<VolumeOrder, { op: 'install' | 'mark' | 'discard' | 'remove' | 'forget-disks' }>,
     signal: AbortSignal,
   ): Promise<void> {
     using channel = await this.#open(nodeId, order, signal);

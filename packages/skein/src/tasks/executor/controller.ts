@@ -19,7 +19,7 @@ import { type PortStatus, PortStatusSchema } from '../../base/swarmkit/gen/types
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { ContainerNetworkSpec, StartNetwork } from '../../net/sandbox/types.ts';
 import { DeadMount } from '../../runtime/container/index.ts';
-import type { ContainerRuntime } from '../../runtime/container/types.ts';
+import type { ContainerRuntime, MountSpec } from '../../runtime/container/types.ts';
 import {
   type ContainerFacts,
   ContainerFailure,
@@ -29,6 +29,7 @@ import {
   type TaskLogOptions,
   TemporaryError,
 } from '../../swarm/agent/types.ts';
+import type { Step } from '../../swarm/spec/index.ts';
 import { balancingOf } from '../../swarm/spec/index.ts';
 import type { TemplateContext } from '../../swarm/template/index.ts';
 import { taskNameOf } from '../../swarm/template/index.ts';
@@ -47,6 +48,7 @@ import { lastingVolumes } from './lasting-volumes.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
+import { checkDisks, noteDisks } from './task-disks.ts';
 import { ImageFetch, type TaskImagesOptions } from './task-images.ts';
 import { checkBindSources, mountSpec, volumeNames, withSocket } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
@@ -140,7 +142,7 @@ export class ContainerController implements TaskController {
     this.#context.admit?.();
     checkScopes(this.#task);
     await this.#orShutdown(signal, async () => {
-      await checkVolumes(this.#task, this.#context.runtime, 'prepare');
+      await this.#checkData('prepare');
       await this.#reachMounts();
       await checkBindSources(spec, this.#template());
       const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
@@ -161,10 +163,10 @@ export class ContainerController implements TaskController {
         await this.#networkUp(signal);
         await this.#context.network.openPorts(this.containerId).catch(throwReconnectFailure);
       } else {
-        await checkVolumes(this.#task, this.#context.runtime, 'prepare');
+        await this.#checkData('prepare');
         await this.#reachMounts();
         await this.#context.slots.start(this.#task, signal, async () => {
-          await checkVolumes(this.#task, this.#context.runtime, 'start');
+          await this.#checkData('start');
           if (!this.#isConnected) await this.#networkUp(signal);
           await this.#context.network.openPorts(this.containerId);
           // Its first lookups may come before `start` returns.
@@ -232,9 +234,22 @@ export class ContainerController implements TaskController {
     await this.#networkDown();
   }
 
+  async #checkData(step: Step): Promise<void> {
+    const { runtime } = this.#context;
+    const mounts = this.#mounts();
+    if (mounts.length + this.#task.expectedVolumes.length === 0) return;
+    await checkDisks(this.#task, mounts, runtime.volumes.disks);
+    await checkVolumes(this.#task, runtime, step);
+    if (step === 'start') await noteDisks(this.#task, mounts, runtime.volumes.disks);
+  }
+
+  #mounts(): MountSpec[] {
+    return this.#spec().mounts.map((mount) => mountSpec(mount, this.#template()));
+  }
+
   /** Gives up early, so that the task can say what it waits for. Its step is then repeated. */
   async #reachMounts(): Promise<void> {
-    const mounts = this.#spec().mounts.map((mount) => mountSpec(mount, this.#template()));
+    const mounts = this.#mounts();
     if (mounts.length > 0) await this.#context.runtime.reachMounts(this.containerId, mounts, mountNoticeMs);
   }
 

@@ -12,3 +12,4 @@ export { adoptVolumes } from './lasting-volumes.ts';
 export { containerIdOf, taskLabel } from './names.ts';
 export { NodePolicy } from './policy.ts';
 export { NodeServiceList } from './service-list.ts';
+export { notePresentDisks } from './task-disks.ts';

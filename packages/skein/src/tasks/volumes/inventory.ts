@@ -24,8 +24,11 @@ export async function sendInventory(
   channel: Channel,
 ): Promise<void> {
   const { volumes } = runtime;
+  const missingDisks = await volumes.disks.allMissing();
   for (const volume of await volumes.list()) {
     const { Name: name, Mountpoint: path, Options: options } = volume;
+    // Its directory is only a mount point, so the copy is not here.
+    if (!options && Object.hasOwn(missingDisks, name)) continue;
     const plugin = volume.Driver === 'local' ? undefined : volume.Driver;
     const labels = volume.Labels ?? {};
     const isMeasured = measure === true || measure.includes(name);
@@ -54,6 +57,7 @@ export async function sendInventory(
     hasRsync,
     arrivals: arrivals.list(),
     removals: volumes.removals(),
+    missingDisks,
     paths: Object.fromEntries(
       await Promise.all(paths.map(async (path) => [path, await stateOf(path).catch(ifDeadMount)])),
     ),

@@ -102,7 +102,7 @@ class VolumeServer {
     else await serveRsync(channel, volume);
   }
 
-  #carryOut(order: Exclude<VolumeOrder, { op: 'list' }>, channel: Channel): Promise<void> {
+  async #carryOut(order: Exclude<VolumeOrder, { op: 'list' }>, channel: Channel): Promise<void> {
     switch (order.op) {
       case 'grant':
         return this.#grant(order, channel);
@@ -116,6 +116,9 @@ class VolumeServer {
         return this.#mark(order);
       case 'remove':
         return this.#remove(order.volume);
+      case 'forget-disks':
+        for (const name of order.volumes) this.#volumes.disks.forget(name);
+        return;
       case 'export':
         return this.#export(order, channel);
       case 'import':
@@ -283,6 +286,8 @@ class VolumeServer {
 
   async #plainVolume(name: string) {
     const volume = await this.#volumes.inspect(name);
+    const absence = await this.#volumes.disks.missing(name);
+    if (absence) throw new SkeinError('Conflict', `volume ${name} is missing: mount its disk. ${absence}`);
     if (volume.Status) throw new SkeinError('Conflict', volume.Status.Error);
     if (volume.Options || volume.Driver !== 'local')
       throw new SkeinError(

@@ -7,7 +7,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isSystemPath } from '../../../base/host/system-path.ts';
 import { errorText, invalid, SkeinError } from '../../../base/index.ts';
+import { skeinLabels } from '../../../base/labels/index.ts';
+import type { Volume } from '../types.ts';
 import { type Attempt, DeadMount, mountPatienceMs, runForMount } from '../user-paths/index.ts';
 import { octal } from './mounts.ts';
 
@@ -26,6 +29,16 @@ export function checkVolumeName(name: string): void {
 }
 
 export const isLocal = (driver: string): boolean => ['', 'local'].includes(driver);
+
+const isBind = (options: string): boolean => /(^|,)r?bind(,|$)/.test(options);
+
+/** @returns the directory of this host that has a volume's files. Undefined for other storage, and for a cache. */
+export function directoryOf({ Driver, Labels, Mountpoint, Options }: Volume): string | undefined {
+  if (!isLocal(Driver) || Labels?.[skeinLabels.cache.key] === 'true') return undefined;
+  if (Options === null) return Mountpoint;
+  const { device = '', o = '' } = Options;
+  return isBind(o) && !isSystemPath(device) ? device : undefined;
+}
 
 /** Checks the options of a new volume. @throws SkeinError InvalidArgument in Docker's words. */
 export function checkDriver(driver: string, options: Readonly<Record<string, string>>, volume = ''): void {
@@ -85,7 +98,7 @@ async function runMount(path: string, { type = '', device = '', o = '' }: Record
 /** @returns the volume's options with what the kernel needs. */
 async function mountOptions(type: string, text: string): Promise<string> {
   // Otherwise, unmounting the volume also unmounts the disks that are mounted inside of the original directory.
-  if (/(^|,)r?bind(,|$)/.test(text)) return `rslave,${text}`;
+  if (isBind(text)) return `rslave,${text}`;
   // The kernel accepts only an IP address in `addr=`.
   const [, host = ''] = /(?:^|,)addr=([^,]*)/.exec(text) ?? [];
   if (!/^(nfs|cifs)/.test(type) || host === '' || isIP(host) !== 0) return text;

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import {
@@ -27,6 +27,7 @@ import {
   DamagedState,
   isVacant,
   json,
+  layoutOf,
   namesIn,
   readStored,
   removeDirectory,
@@ -38,11 +39,12 @@ import { VolumeDrivers } from '../plugins/drivers.ts';
 import type { PluginState, Volume, VolumeRequest, Volumes } from '../types.ts';
 import { type Attempt, ifDeadMount, mountPatienceMs, reach, storageOf, within } from '../user-paths/index.ts';
 import { ArrivalStore, stagedName } from './arrivals.ts';
+import { DiskNotes } from './disks.ts';
 import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
 import { PluginMounts } from './plugin-mounts.ts';
 import { type Owner, ownerShape, PluginVolumes, requireDriver } from './plugin-volumes.ts';
 import { noteRemoval, readRemovals } from './removals.ts';
-import { checkDriver, checkVolumeName, isLocal, mountVolume, volumeNameForm } from './volume-driver.ts';
+import { checkDriver, checkVolumeName, directoryOf, isLocal, mountVolume, volumeNameForm } from './volume-driver.ts';
 import { sizeCall } from './volume-size.ts';
 
 const recordFile = 'volume.json';
@@ -76,6 +78,7 @@ export const recordOfPlugin = (Plugin: Owner): VolumeRecord => ({
 
 export class VolumeStore implements Volumes {
   readonly arrivals: ArrivalStore;
+  readonly disks: DiskNotes;
   readonly #directory: string;
   readonly #events: EventBus;
   /** @returns the IDs of the containers that mount a volume. */
@@ -100,6 +103,10 @@ export class VolumeStore implements Volumes {
     logger = silentLogger(),
   ) {
     this.arrivals = new ArrivalStore(directory);
+    this.disks = new DiskNotes(layoutOf(dirname(directory)).disks, async (name) => {
+      const volume = await this.#read(name);
+      return volume ? directoryOf(volume) : volumePath(directory, name);
+    });
     this.#directory = directory;
     this.#events = events;
     this.#usersOf = usersOf;
@@ -141,6 +148,8 @@ export class VolumeStore implements Volumes {
   #add(name: string, { CreatedAt = new Date().toISOString(), ...record }: VolumeRecord): Promise<Volume> {
     return this.#queue.run(name, async () => {
       const known = await this.#read(name);
+      // The bare mount point of a disk has no `_data` for a container.
+      if (known && isVacant(join(this.#directory, name), recordFile)) await mkdir(known.Mountpoint, { mode: 0o755 });
       if (known) return known;
       const creating = creatingPrefix + newHexId();
       try {
@@ -242,6 +251,7 @@ export class VolumeStore implements Volumes {
       await this.#requireUnmounted(name);
       if (existsSync(path)) renameDurably(path, join(arrival, `replaced-${newHexId()}`));
       renameDurably(join(arrival, stagedName), path);
+      this.disks.forget(name);
       this.#publish('create', name);
     });
   }
@@ -320,7 +330,8 @@ export class VolumeStore implements Volumes {
       await rm(join(this.#directory, name), { recursive: true });
     await this.arrivals.discardTransient();
     for (const { Name, Driver, Options } of await this.list()) {
-      if (isVacant(join(this.#directory, Name), recordFile)) await this.#delete(Name);
+      // A noted directory may be the mount point of a disk that is late.
+      if (isVacant(join(this.#directory, Name), recordFile) && !this.disks.has(Name)) await this.#delete(Name);
       if (isLocal(Driver) && Options === null) continue;
       const users = [...running].filter(([, names]) => names.includes(Name)).map(([id]) => id);
       if (!isLocal(Driver)) {
@@ -410,6 +421,7 @@ export class VolumeStore implements Volumes {
     if (this.#readRecord(name).record.Options) await this.#unmountUnused(name);
     await this.#requireUnmounted(name);
     await removeDirectory(join(this.#directory, name), [recordFile]);
+    this.disks.forget(name);
   }
 
   /** Deleting what is mounted would empty another directory or a server. */

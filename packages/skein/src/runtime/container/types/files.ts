@@ -72,6 +72,7 @@ export interface Volumes {
   /** In bytes; -1 if a mount of the volume does not answer, or a plugin has it. */
   size(name: string): Promise<number>;
   readonly arrivals: Arrivals;
+  readonly disks: Disks;
   /** @returns whether the volume is the one that this arrival has brought. */
   hasArrived(id: string, name: string): Promise<boolean>;
   /**
@@ -84,6 +85,18 @@ export interface Volumes {
     origin: { labels: Record<string, string>; createdAt: string; identity?: VolumeIdentity | undefined },
     check: () => Promise<'set aside' | undefined>,
   ): Promise<void>;
+}
+
+/** Remembers which mounts have the data of tasks. Each `name` is that of a volume, or the source of a bind mount. */
+export interface Disks {
+  /** Notes the mount that has the files now, unless the noted one is missing. @throws DeadMount. */
+  note(name: string): Promise<void>;
+  /** @returns sentences for the user if the noted mount is gone. */
+  missing(name: string): Promise<string | undefined>;
+  /** @returns those sentences by name. */
+  allMissing(): Promise<Record<string, string>>;
+  /** Accepts whatever is there now. */
+  forget(name: string): void;
 }
 
 /** Volumes that are being filled from elsewhere. They get their names only when they are complete. */

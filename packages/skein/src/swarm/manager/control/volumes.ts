@@ -184,7 +184,7 @@ export class VolumeControl implements VolumeRequests {
     if (request.From) from = this.#nodeId(request.From);
     else if (isClaimed) from = await this.locate(volume, '--from', signal);
     const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === to });
-    return this.#store.update((tx) => {
+    const assignment = this.#store.update((tx) => {
       // The user meant to cancel this move, and does not know that its target may have new writes.
       const done = doneMoves(tx, volume).find(
         (move) => !doneBefore.has(move.id) && [move.from, move.to].includes(from),
@@ -216,6 +216,10 @@ export class VolumeControl implements VolumeRequests {
       const Slots = slotsWaitingFor(tx, group.volumes, to);
       return { Volumes: [...group.volumes], NodeID: to, Node: nodeName(tx, to), Slots, Warnings: warnings };
     });
+    const volumes = assignment.Volumes.filter((each) => Object.hasOwn(inventories.get(to)?.missingDisks ?? {}, each));
+    if (mayBeEmpty && volumes.length > 0)
+      await this.#nodes().order(to, { op: 'forget-disks', volumes }, withTimeout(signal, listTimeoutMs));
+    return assignment;
   }
 
   async remove(volume: string, node: string, signal: AbortSignal, force = false): Promise<void> {

@@ -206,6 +206,7 @@ export class FakeNodes {
   async #order(nodeId: string, order: Order, signal: AbortSignal): Promise<void> {
     const node = this.#reach(nodeId);
     if (order.op === 'remove') return node.remove(order.volume);
+    assert(order.op !== 'forget-disks', 'these nodes list no missing disks');
     if (order.op === 'mark') {
       await delay(this.#clock, this.listMs, signal);
       const copy = this.#reach(nodeId).volumes.get(order.volume);
