@@ -79,6 +79,7 @@ const volumes = partOf<Volumes>({
   users: (name) =>
     [...ownKernel().containers.values()].flatMap(({ id, volumes }) => (volumes.includes(name) ? id : [])),
   pluginStates: async () => [{ name: plugin, scope: 'global', isFaulty: false, isMissing: false }],
+  disks: inert<Volumes['disks']>(),
   removals: () => ownKernel().volumes.disk.removals,
   async identify(name, decide) {
     const { volumes: node } = ownKernel();

@@ -896,6 +896,20 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   rebalancing?: RebalanceQueue | undefined;
 
   /**
+   * Skein's own: after a restore, the nodes that have not listed their volumes yet. `ID/VOLUME` if only its disk is missing.
+   *
+   * @generated from field: repeated string unheard = 1014;
+   */
+  unheard: string[];
+
+  /**
+   * Skein's own: the volumes for which the user has chosen a copy while nodes were unheard.
+   *
+   * @generated from field: repeated string chosen_volumes = 1015;
+   */
+  chosenVolumes: string[];
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;

@@ -22,6 +22,7 @@ import {
   isCurrent,
   isPath,
   isStale,
+  isWriter,
   moveOf,
   movesIn,
   newerThan,
@@ -29,15 +30,15 @@ import {
   nodeName,
   Phase,
   Role,
+  writeMove,
 } from '../volumes/claims.ts';
-import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor } from '../volumes/copies.ts';
+import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
 import { mountsOf, userOf } from '../volumes/data.ts';
 import { openSlots, orderWarning, placementWarnings } from '../volumes/forecast.ts';
 import { type Group, groupOf, tasksUsing } from '../volumes/groups.ts';
 import { describeVolume } from '../volumes/homes.ts';
 import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
-import { writeMove } from '../volumes/mover.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
 import { optionWarnings } from '../volumes/options.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
@@ -94,8 +95,6 @@ export class VolumeControl implements VolumeRequests {
       nodeIds = copiesOf(inventories, volume).flatMap(({ nodeId, identity }) =>
         identity?.successor || isStale(claims, volume, nodeId) ? [] : nodeId,
       );
-      const unseen = unseenSuccessor(claims, inventories, volume);
-      if (unseen && nodeIds.length > 0 && !nodeIds.includes(unseen.nodeId)) nodeIds.push(unseen.nodeId);
     }
     const [only] = nodeIds;
     if (only === undefined)
@@ -194,19 +193,9 @@ export class VolumeControl implements VolumeRequests {
           'Conflict',
           `volume ${volume} has moved to ${nodeName(tx, done.to)} meanwhile: use "skein volume move" to keep what was written there`,
         );
-      const writers = claimsIn(tx)
-        .ofVolume(volume)
-        .filter((claim) => isCurrent(claim) && claim.role === Role.WRITER);
-      // While a move installs, the claims name its target already.
-      const move = moveOf(tx, volume, from);
-      const isMoving = move?.phase === Phase.INSTALL && move.from === from;
-      if (
-        !isMoving &&
-        writers.length > 0 &&
-        !claimsIn(tx)
-          .ofVolume(volume)
-          .some((claim) => claim.nodeId === from && isCurrent(claim) && (request.From || writers.includes(claim)))
-      )
+      // A stale copy that only a job or a reader uses must not outrank the writer's.
+      const mayBeGuest = Boolean(request.From) && !(from === to && isStale(claimsIn(tx), volume, from));
+      if (!isInUse(tx, volume, from, mayBeGuest))
         throw new SkeinError(
           'Conflict',
           `no task uses volume ${volume} on ${nodeName(tx, from)} now: see "skein volume ls --cluster"`,
@@ -369,6 +358,15 @@ const phaseNames: Readonly<Record<VolumeMove['phase'], api.VolumeMove['Phase']>>
   [Phase.DONE]: 'done',
   [Phase.FAILED]: 'failed',
 };
+
+/** @param mayBeGuest a job or a reader counts, too. @returns whether the node has a copy in use, or no node has a writer. */
+function isInUse(tx: ReadTransaction, volume: string, nodeId: string, mayBeGuest: boolean): boolean {
+  const current = claimsIn(tx).ofVolume(volume).filter(isCurrent);
+  // While a move installs, the claims name its target already.
+  const move = moveOf(tx, volume, nodeId);
+  if (!current.some(isWriter) || (move?.phase === Phase.INSTALL && move.from === nodeId)) return true;
+  return current.some((claim) => claim.nodeId === nodeId && (mayBeGuest || isWriter(claim)));
+}
 
 const doneMoves = (tx: ReadTransaction, volume: string): VolumeMove[] =>
   movesIn(tx).filter(({ phase, volumes }) => phase === Phase.DONE && volumes.includes(volume));

@@ -7,23 +7,11 @@ import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';
 import { donorOf } from '../volumes/adoption.ts';
-import {
-  claimsIn,
-  isCurrent,
-  isPath,
-  isUnderWay,
-  Kind,
-  moveOf,
-  movesIn,
-  Need,
-  nodeName,
-  Phase,
-  Role,
-  State,
-} from '../volumes/claims.ts';
-import { unseenSuccessor } from '../volumes/copies.ts';
+import { Undecided } from '../volumes/cases.ts';
+import { claimsIn, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../volumes/claims.ts';
 import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { disagreementOf } from '../volumes/disagreement.ts';
+import { doubtOf } from '../volumes/doubts.ts';
 import { expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
 import {
   breaksConstraints,
@@ -96,7 +84,7 @@ export class DataPlacement {
       if ('error' in answer) return silent(tx, node.id, answer.error);
     }
     if (!slot || volumesOf(tx, slot).length === 0) return undefined;
-    const choice = this.#afterAnswers(task, slot, questions);
+    const choice = orReason(() => this.#afterAnswers(task, slot, questions));
     if (!('load' in choice)) return choice;
     const nodeId = choice.load.node.id;
     const { expected = [] } = choice;
@@ -148,35 +136,21 @@ export class DataPlacement {
   #checked(task: Task, slot: SlotSpec, inventories: Situation['inventories']): Placement {
     const { tx } = this.#context;
     const situation = { tx, inventories, placed: this.#placedWith, now: this.#now };
+    const doubt = doubtOf(situation, slot);
+    if (doubt) return doubt;
     const closed = new Map([...this.#barred, ...otherWriters(tx, slot, inventories, this.#placedWith)]);
-    const hosts = hostsOf(tx, slot, this.#placedWith);
-    for (const { volume } of dataOf(tx, slot)) {
-      const [nodeId = ''] = (hosts.find((host) => host.volume === volume) ?? ownHome(tx, slot, volume))?.nodeIds ?? [];
-      const claims = claimsIn(tx)
-        .ofVolume(volume)
-        .filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
-      // Also if its node is down: a failover would bury the newer copy.
-      const doubt = disagreementOf(situation, claims, nodeId);
-      if (doubt?.fault === 'replaced') return { reason: doubt.text, isDisagreement: true };
-      // The copy that a new slot would take is in neither place meanwhile.
-      const move =
-        nodeId === '' ? movesIn(tx).find((each) => isUnderWay(each) && each.volumes.includes(volume)) : undefined;
-      if (move) return { reason: `volume ${volume} is moving to ${nodeName(tx, move.to)}` };
-      const unseen = nodeId === '' ? unseenSuccessor(claimsIn(tx), inventories, volume) : undefined;
-      const gap = unseen && disagreementOf(situation, [{ ...unseen, volume, need: Need.EXISTING }], unseen.nodeId);
-      if (gap) return { reason: gap.text, isDisagreement: true };
-    }
     let lost: Placement | undefined;
     for (;;) {
       const choice = this.#choose(task, slot, situation, closed);
       if (!('load' in choice)) return lost ?? choice;
       const nodeId = choice.load.node.id;
       const expected = expectedOn(situation, slot, nodeId);
-      const doubt = disagreementOf(situation, expected, nodeId);
-      if (!doubt) return { ...choice, expected, remark: remarkOf(situation, slot, nodeId, expected) || choice.remark };
-      lost ??= { reason: doubt.text, isDisagreement: true };
-      if (doubt.fault === 'replaced' || policyOf(tx, slot.service) !== 'follow') return lost;
-      closed.set(nodeId, doubt.text);
+      const refusal = disagreementOf(situation, expected, nodeId);
+      if (!refusal)
+        return { ...choice, expected, remark: remarkOf(situation, slot, nodeId, expected) || choice.remark };
+      lost ??= { reason: refusal.text, isDisagreement: true };
+      if (refusal.fault === 'replaced' || policyOf(tx, slot.service) !== 'follow') return lost;
+      closed.set(nodeId, refusal.text);
     }
   }
 
@@ -185,7 +159,7 @@ export class DataPlacement {
     const { tx, inventories } = situation;
     const follows = policyOf(tx, slot.service) === 'follow';
     // With `follow`, constraints count more than another service's data.
-    const hosts = hostsOf(tx, slot, this.#placedWith, inventories).filter(
+    const hosts = hostsOf(tx, slot, this.#placedWith).filter(
       ({ nodeIds: [nodeId = ''] }) => !follows || !breaksConstraints(tx.get('node', nodeId), slot),
     );
     const all = homesOf(tx, slot, inventories, this.#placedWith, hosts);
@@ -292,6 +266,15 @@ export class DataPlacement {
           expected: expectedVolumes.find((each) => each.volume === volume),
         },
       ]);
+  }
+}
+
+function orReason(choose: () => DataChoice): DataChoice {
+  try {
+    return choose();
+  } catch (error) {
+    if (error instanceof Undecided) return { reason: error.message };
+    throw error;
   }
 }
 

@@ -28,6 +28,7 @@ import { Successors } from '../successors/index.ts';
 import { createdMs, isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { Mover } from '../volumes/mover.ts';
+import { beginRollCall } from '../volumes/roll-call.ts';
 import { Survey } from '../volumes/survey.ts';
 
 /** The state that a fake agent reports for a task that should run. undefined: no change. */
@@ -107,13 +108,16 @@ export class TestCluster implements AsyncDisposable {
     ({ control: this.control, loops: this.#loops } = this.#start());
   }
 
-  /** @returns a function that puts the store back to this moment, and starts a new leader. */
-  backUp(): () => Promise<void> {
+  /**
+   * @returns a function that puts the store back to this moment, and starts a new leader. A manager does not notice that its
+   * whole machine has gone back to a snapshot.
+   */
+  backUp(): (isNoticed?: boolean) => Promise<void> {
     const tables = ['cluster', 'node', 'service', 'task'] as const;
     const saved = this.store.view((tx) =>
       tables.flatMap((table) => tx.list(table).map((object) => ({ table, object }))),
     );
-    return async () => {
+    return async (isNoticed = true) => {
       await this.#loops[Symbol.asyncDispose]();
       this.store.update((tx) => {
         for (const table of tables) for (const { id } of [...tx.list(table)]) tx.delete(table, id);
@@ -123,6 +127,7 @@ export class TestCluster implements AsyncDisposable {
         this.store.update((tx) => tx.create(table, { ...object, meta: undefined }));
       }
       this.#createdMs = undefined;
+      if (isNoticed) this.store.update((tx) => beginRollCall(tx, this.clock.date()));
       ({ control: this.control, loops: this.#loops } = this.#start());
     };
   }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isWanted } from '../tasks.ts';
-import { isUnderWay, movesIn } from '../volumes/claims.ts';
+import { changeClaims, isUnderWay, movesIn } from '../volumes/claims.ts';
 import { World } from './volume-model/world.ts';
 import { type Options, withVolumes } from './volume-specs.ts';
 
@@ -52,6 +52,13 @@ export class Swarm extends World {
     await this.finish(this.volumes.assign({ Volume: 'data', Node, From: '', Empty }, signal));
     this.ledger.giveUp('data');
     await this.pass(restartTicks);
+  }
+
+  /** Restores a backup that has the services, but no claims. */
+  async forgetClaims(): Promise<void> {
+    this.store.update((tx) => changeClaims(tx, () => []));
+    await this.backUp()();
+    await this.pass(1);
   }
 
   /** @returns the node, the state and the error of each task that should run. */

@@ -38,6 +38,8 @@ export class FakeNode {
   readonly containers = new Map<string, readonly string[]>();
   /** Orders fail while this is above 0. Outages may overlap. */
   outages = 0;
+  /** The volumes whose disk is not mounted, as the node knows. */
+  missing = new Set<string>();
 
   get volumes(): FakeDisk['volumes'] {
     return this.disk.volumes;
@@ -50,6 +52,8 @@ export class FakeNode {
   /** Does to the volumes what a step of the task does. @returns why the task has to wait. */
   admit(task: Task, step: Step): string | undefined {
     for (const expected of task.expectedVolumes) {
+      if (this.missing.has(expected.volume))
+        return `volume ${expected.volume} on this node is missing: mount its disk, or start without data after "skein volume assign --empty ${expected.volume} NODE"`;
       const copy = this.volumes.get(expected.volume);
       const admission = admit(task, expected, this.factsOf(expected.volume), step, newObjectId());
       if ('refusal' in admission) return admission.refusal;
@@ -110,6 +114,8 @@ export class FakeNode {
 export class FakeNodes {
   /** Hears of each point between two effects of a copy or an installation. */
   onPoint: (point: string) => void = () => {};
+  /** Hears of the copies in each answer that reaches a manager. */
+  onList: (copies: FakeVolume[]) => void = () => {};
   /** How long a list takes, and the transfer of one volume. */
   listMs = 10;
   transferMs = 0;
@@ -149,18 +155,23 @@ export class FakeNodes {
 
   async #list(nodeId: string, signal: AbortSignal): Promise<Inventory> {
     const node = this.#reach(nodeId);
-    const volumes = [...node.volumes].map(([name, { writes, identity }]) => ({
-      name,
-      kind: 'local' as const,
-      options: {},
-      isEmpty: writes.length === 0,
-      users: node.users(name).map((task) => ({ name: task, task })),
-      bytes: writes.length,
-      identity,
-    }));
+    const missingDisks = Object.fromEntries([...node.missing].map((name) => [name, 'Its files were on a disk']));
+    const volumes = [...node.volumes]
+      .filter(([name]) => !node.missing.has(name))
+      .map(([name, { writes, identity }]) => ({
+        name,
+        kind: 'local' as const,
+        options: {},
+        isEmpty: writes.length === 0,
+        users: node.users(name).map((task) => ({ name: task, task })),
+        bytes: writes.length,
+        identity,
+      }));
     const [arrivals, removals] = [[...node.arrivals.keys()], [...node.disk.removals]];
+    const copies = volumes.flatMap(({ name }) => node.volumes.get(name) ?? []);
     await delay(this.#clock, this.listMs, signal);
-    return { volumes, arrivals, removals, freeBytes: 1e12, hasRsync: true };
+    this.onList(copies);
+    return { volumes, arrivals, removals, missingDisks, freeBytes: 1e12, hasRsync: true };
   }
 
   #copy(order: CopyOrder, signal: AbortSignal, progress: (bytes: number) => void): Promise<void> {
@@ -206,7 +217,7 @@ export class FakeNodes {
   async #order(nodeId: string, order: Order, signal: AbortSignal): Promise<void> {
     const node = this.#reach(nodeId);
     if (order.op === 'remove') return node.remove(order.volume);
-    assert(order.op !== 'forget-disks', 'these nodes list no missing disks');
+    if (order.op === 'forget-disks') return void order.volumes.map((name) => node.missing.delete(name));
     if (order.op === 'mark') {
       await delay(this.#clock, this.listMs, signal);
       const copy = this.#reach(nodeId).volumes.get(order.volume);

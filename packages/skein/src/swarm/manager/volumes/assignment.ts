@@ -22,11 +22,12 @@ import {
   Role,
   State,
   slotName,
+  writeMove,
 } from './claims.ts';
 import { copyIn, generationsOf } from './copies.ts';
 import { userOf } from './data.ts';
 import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
-import { writeMove } from './mover.ts';
+import { noteChoice } from './roll-call.ts';
 import { mayWriteTogether, placedOn, type User } from './users.ts';
 
 export interface Assignment {
@@ -74,6 +75,7 @@ export function assignCopy(tx: WriteTransaction, assignment: Assignment): { grou
   const leaving = tasksElsewhere(tx, group.claims);
   replaceTasks(tx, [...new Set([...tasks, ...leaving])], now);
   rehome(tx, group, to, State.GIVEN_UP, (each) => copies.get(each) ?? {});
+  noteChoice(tx, named);
   return { group, warnings };
 }
 

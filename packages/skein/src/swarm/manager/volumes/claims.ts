@@ -1,5 +1,6 @@
 /** The swarm's record of where the slots' data is. It is part of the cluster's object, so it outlives services and nodes. */
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import type { Successor } from '../../../base/containers/volume-identity.ts';
 import {
   VolumeClaim_Kind as Kind,
   VolumeClaim_Need as Need,
@@ -19,6 +20,16 @@ export { Kind, Need, Phase, Role, State };
 export const maximumClaims = 6_000;
 
 export const kinds: Readonly<Record<VolumeKind, Kind>> = { local: Kind.LOCAL, mounted: Kind.MOUNTED, free: Kind.FREE };
+
+/** What the disk of a replaced copy says, for each state of its claim. */
+export const hows: Partial<Record<State, Successor['how']>> = {
+  [State.MOVED]: 'moved',
+  [State.GIVEN_UP]: 'assigned',
+  [State.LEFT]: 'left',
+};
+
+/** Stands in for the ID of a claim's last user, if the store does not know that service. */
+export const unknownUser = 'removed';
 
 export interface Claims {
   readonly all: readonly VolumeClaim[];
@@ -160,4 +171,16 @@ export function moveOf(tx: ReadTransaction, volume: string, nodeId: string): Vol
   return movesIn(tx).find(
     (move) => isUnderWay(move) && move.volumes.includes(volume) && [move.from, move.to].includes(nodeId),
   );
+}
+
+/** Ended moves that are kept for their commands. */
+const keptMoves = 20;
+
+/** Changes a move. Nothing else writes the list. */
+export function writeMove(tx: WriteTransaction, move: VolumeMove): void {
+  const [cluster] = tx.list('cluster');
+  if (!cluster) return;
+  const all = [...cluster.volumeMoves.filter(({ id }) => id !== move.id), move];
+  const ended = all.filter((each) => !isUnderWay(each)).slice(-keptMoves);
+  tx.update('cluster', { ...cluster, volumeMoves: [...ended, ...all.filter(isUnderWay)] });
 }

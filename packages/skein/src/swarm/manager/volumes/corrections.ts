@@ -1,5 +1,5 @@
 /** Brings the claims on a node and the identities on its disk into line. Neither overrules the other: a disagreement stays. */
-import { isRetired, type Successor, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
+import { isRetired, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory, NodeVolume, VolumeOrder } from '../../rpc/index.ts';
@@ -10,6 +10,7 @@ import { anonymousClaims } from './adoption.ts';
 import { decision } from './cases.ts';
 import {
   claimsIn,
+  hows,
   isCurrent,
   isOrdered,
   isPath,
@@ -22,21 +23,15 @@ import {
   Need,
   State,
   slotName,
+  unknownUser,
   writeClaims,
 } from './claims.ts';
 import { copyIn, wasRemoved } from './copies.ts';
 import { policyOf } from './data.ts';
+import { noteAnswer } from './roll-call.ts';
 import { strayClaims } from './strays.ts';
 
 export type Mark = Extract<VolumeOrder, { op: 'mark' }>;
-
-/** The ID of a claim's last user, if an earlier release has made the claim and the service is gone. */
-const unknownUser = 'removed';
-const hows: Partial<Record<State, Successor['how']>> = {
-  [State.MOVED]: 'moved',
-  [State.GIVEN_UP]: 'assigned',
-  [State.LEFT]: 'left',
-};
 
 /** A claim, and the answer of its node. */
 interface Facts {
@@ -92,6 +87,8 @@ export function correctClaims(
     unsure.has(copy.name) ? [] : strayClaims(tx, nodeId, copy, uncorrected),
   );
   writeClaims(tx, [...claimsIn(tx).all, ...strays, ...anonymousClaims(tx, nodeId, inventory)]);
+  const isComplete = [...unsure].every((volume) => moveOf(tx, volume, nodeId));
+  if (isComplete) noteAnswer(tx, nodeId, inventory);
   return [...marks.values()];
 }
 
@@ -99,7 +96,7 @@ export function correctClaims(
 function withoutFalseAlarm(claim: VolumeClaim, nodeId: string, inventory: Inventory): VolumeClaim {
   if (!claim.beside.includes(nodeId)) return claim;
   const copy = copyIn(inventory, claim.volume);
-  if (copy && !copy.isEmpty && !copy.identity?.successor) return claim;
+  if (inventory.missingDisks?.[claim.volume] || (copy && !copy.isEmpty && !copy.identity?.successor)) return claim;
   return { ...claim, beside: claim.beside.filter((id) => id !== nodeId) };
 }
 

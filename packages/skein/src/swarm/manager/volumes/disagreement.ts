@@ -20,7 +20,8 @@ export function disagreementOf(known: Knowledge, volumes: readonly Expected[], n
     if (!refusal) continue;
     const newest = newestOf(known, expected);
     const remedy = remedyFor(remedyFacts(known, expected.volume, nodeId, newest));
-    const text = `volume ${expected.volume} on ${nodeName(known.tx, nodeId)} ${refusal.text}: ${remedy}`;
+    const disk = known.inventories.get(nodeId)?.missingDisks?.[expected.volume];
+    const text = `volume ${expected.volume} on ${nodeName(known.tx, nodeId)} ${refusal.text}: ${remedy}${disk ? `. ${disk}` : ''}`;
     return { fault: newest ? 'replaced' : refusal.fault, text };
   }
   return undefined;
@@ -43,6 +44,7 @@ function refusalOfDisk({ tx, inventories }: Knowledge, expected: Expected, nodeI
   const copy = copyIn(inventory, expected.volume);
   if (!inventory || !hasFeature(tx.get('node', nodeId) ?? {}, 'volume-identity')) return undefined;
   if (isPath(expected.volume) || (copy && copy.kind !== 'local')) return undefined;
+  if (inventory.missingDisks?.[expected.volume]) return { fault: 'lost', text: 'is missing' };
   const facts = { exists: copy !== undefined, identity: copy?.identity, removals: inventory.removals ?? [] };
   const verdict = checkCopy(expected, facts, '');
   return 'fault' in verdict ? verdict : undefined;

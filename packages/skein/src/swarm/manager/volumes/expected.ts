@@ -27,9 +27,10 @@ import {
   Role,
   State,
 } from './claims.ts';
-import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor, wasRemoved } from './copies.ts';
+import { copiesOf, copyIn, generationsOf, type Inventories, wasRemoved } from './copies.ts';
 import { type Datum, dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
-import { isSlot, ownersOf, type PlacedWith } from './users.ts';
+import { hostsOf } from './homes.ts';
+import { isSlot, type PlacedWith } from './users.ts';
 
 /** More names would not help. */
 const namedNodes = 3;
@@ -47,6 +48,7 @@ export interface Situation {
 export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string): ExpectedVolume[] {
   const { tx } = situation;
   const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
+  const hosts = hostsOf(tx, slot, situation.placed);
   return dataOf(tx, slot).flatMap((datum) => {
     const { volume, kind, role } = datum;
     const claim = own.find((each) => each.volume === volume);
@@ -55,7 +57,10 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
     const isKept = claim?.nodeId === nodeId && claim.need === Need.EXISTING && claim.userId === slot.service.id;
     let copy: Copy = { need: isPath(volume) && isKept ? Need.EXISTING : Need.ANY };
     if (kind === Kind.LOCAL) copy = copyFor(copyFacts(situation, slot, datum, nodeId));
-    return create(ExpectedVolumeSchema, { ...copy, volume, role, isExclusive });
+    // With `follow`, a reader leaves a writer whose node cannot run it.
+    const away = hosts.flatMap((host) => (host.volume === volume ? host.nodeIds.filter((id) => id !== nodeId) : []));
+    const beside = [...new Set([...(copy.beside ?? []), ...away])];
+    return create(ExpectedVolumeSchema, { ...copy, beside, volume, role, isExclusive });
   });
 }
 
@@ -82,8 +87,6 @@ interface CopyFacts extends Datum {
   /** The store or the disk says that another copy has replaced this one. */
   readonly isReplaced: boolean;
   readonly wasLeftBySlot: boolean;
-  /** The successor of a copy on another node, if that names this node and the store does not know it. */
-  readonly unseen: Copy | undefined;
   /** The generation that outranks all known ones. */
   readonly generation: number;
   /** For a copy that may lack the data: the nodes that may have it. */
@@ -98,7 +101,6 @@ function copyFacts(situation: Situation, slot: SlotSpec, datum: Datum, nodeId: s
   const former = claims.ofVolume(volume).find((claim) => isCurrent(claim) && isSlot(claim, slot));
   const isOld = isStale(claims, volume, nodeId);
   const users = isOld ? [] : here.filter(isCurrent);
-  const unseen = unseenSuccessor(claims, inventories, volume);
   const orders = placed(volume).flatMap((user) => (user.nodeId === nodeId && user.expected) || []);
   return {
     ...datum,
@@ -110,11 +112,10 @@ function copyFacts(situation: Situation, slot: SlotSpec, datum: Datum, nodeId: s
     identity: copy?.identity,
     isReplaced: isOld || copy?.identity?.successor !== undefined,
     wasLeftBySlot: here.some((claim) => claim.state === State.LEFT && isSlot(claim, slot)),
-    unseen: unseen?.nodeId === nodeId ? { data: unseen.data, generation: unseen.generation } : undefined,
     generation: nextGeneration(now, generationsOf(claims, inventories, volume)),
     // A writer that fails over knows where its data is, and its remark says so.
     beside: () => (former && isWriter(datum) ? [] : besideOf(situation, volume, nodeId)),
-    mayLackData: copy?.isEmpty !== false || unseen !== undefined,
+    mayLackData: copy?.isEmpty !== false,
   };
 }
 
@@ -145,7 +146,6 @@ const copyFor = decision<CopyFacts, Copy>(
       !isReplaced &&
       (used ?? identity).data === identity.data && { data: identity.data, generation, need: Need.CHOSEN },
     'the slot joins the copy of another slot': ({ used }) => used && sameAs(used),
-    'a copy on another node names this one as its successor': ({ unseen }) => unseen,
     // Its earlier data is better than none.
     'the slot fails over to a copy that it had left': (facts) =>
       facts.former &&
@@ -177,13 +177,12 @@ function besideOf({ tx, inventories }: Situation, volume: string, nodeId: string
       !wasRemoved(claim, inventories.get(id));
     return copy?.isEmpty === true && !claims.ofVolume(volume).some(isLost);
   };
-  const unseen = unseenSuccessor(claims, inventories, volume);
   const nodeIds = new Set([
     ...claims.ofVolume(volume).flatMap((claim) => (isCurrent(claim) && claim.role !== Role.READER ? claim.nodeId : [])),
     ...copiesOf(inventories, volume).flatMap((copy) =>
       copy.identity?.successor || copy.kind !== 'local' ? [] : copy.nodeId,
     ),
-    ...(unseen && !inventories.has(unseen.nodeId) ? [unseen.nodeId] : []),
+    ...[...inventories].flatMap(([id, { missingDisks }]) => (missingDisks?.[volume] ? id : [])),
     ...tx.list('node').flatMap((node) => (hasFeature(node, 'volumes') && !inventories.has(node.id) ? node.id : [])),
   ]);
   return [...nodeIds]
@@ -203,15 +202,10 @@ export function remarkOf(
   const left = claims
     .ofSlot(serviceName(slot.service), slot.slot)
     .filter((claim) => claim.state !== State.GIVEN_UP && claim.nodeId !== nodeId && written.includes(claim.volume));
-  const unclaimed = expected.flatMap(({ volume, beside }) =>
-    ownersOf(tx, volume, inventories)
-      .filter((owner) => isSlot(owner, slot) && ![nodeId, ...beside].includes(owner.nodeId))
-      .map((owner) => ({ ...owner, volume })),
-  );
   const isKnown = (volume: string, id: string): boolean =>
     inventories.has(id) || claims.ofVolume(volume).some((claim) => claim.nodeId === id);
   const remarks = [
-    ...[...left, ...unclaimed].map((old) => `the old ${old.volume} is on ${nodeName(tx, old.nodeId)}`),
+    ...left.map((old) => `the old ${old.volume} is on ${nodeName(tx, old.nodeId)}`),
     ...expected.flatMap(({ volume, beside }) =>
       beside.map(
         (id) =>

@@ -1,14 +1,13 @@
 /** Finds the nodes that have a slot's data. */
-import { lastGeneration } from '../../../base/containers/volume-identity.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
-import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role, slotName } from './claims.ts';
-import { type Copy, copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
-import { createdPaths, dataOf, policyOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
-import { isSlot, ownersOf, type PlacedWith, type User, usersOf } from './users.ts';
+import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
+import { type Copy, copiesOf, type Inventories } from './copies.ts';
+import { createdPaths, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
+import { isSlot, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
 export interface Home {
@@ -42,12 +41,7 @@ export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume
 }
 
 /** @returns the volumes for which a job or a reader goes to another service, because that writes their only valid copy. */
-export function hostsOf(
-  tx: ReadTransaction,
-  slot: SlotSpec,
-  placed: PlacedWith = () => [],
-  inventories: Inventories = new Map(),
-): Home[] {
+export function hostsOf(tx: ReadTransaction, slot: SlotSpec, placed: PlacedWith = () => []): Home[] {
   return dataOf(tx, slot).flatMap(({ volume, role }) => {
     if (role === Role.WRITER || isPath(volume)) return [];
     const isOther = (user: User): boolean =>
@@ -55,9 +49,7 @@ export function hostsOf(
     const claims = claimsIn(tx).ofVolume(volume).filter(isCurrent);
     const writers = [Role.WRITER, ...(role === Role.READER ? [Role.JOB] : [])]
       .flatMap((wanted) =>
-        [claims, placed(volume), ownersOf(tx, volume, inventories)].map((users) =>
-          users.filter((user) => user.role === wanted && isOther(user)),
-        ),
+        [claims, placed(volume)].map((users) => users.filter((user) => user.role === wanted && isOther(user))),
       )
       .find((users) => users.length > 0);
     const nodeIds = [...new Set(writers?.map(idOf))];
@@ -71,24 +63,30 @@ export function homesOf(
   slot: SlotSpec,
   inventories: Inventories,
   placed: PlacedWith = () => [],
-  hosts = hostsOf(tx, slot, placed, inventories),
+  hosts = hostsOf(tx, slot, placed),
 ): Home[] {
   const others = volumesOf(tx, slot).filter((volume) => !hosts.some((host) => host.volume === volume));
   return [
     ...hosts,
     ...others.flatMap((volume) => {
-      const users = (): User[] => usersOf(tx, volume, inventories, placed);
+      const users = (): User[] => usersOf(tx, volume, placed);
+      // Two tasks of a slot that fail over at once go to the same new copy.
+      const twin = placed(volume).find((user) => isSlot(user, slot) && isFailingOver(tx, user, volume));
+      if (twin) return { volume, nodeIds: [twin.nodeId], origin: 'own' as const };
       return ownHome(tx, slot, volume) ?? (isPath(volume) ? ofPath : inherited)(tx, slot, volume, inventories, users());
     }),
   ];
 }
 
+/** @returns whether a placed task has been told to make a copy that outranks all claims of its slot. */
+const isFailingOver = (tx: ReadTransaction, { service, slot, expected }: User, volume: string): boolean =>
+  claimsIn(tx)
+    .ofSlot(service, slot)
+    .every((claim) => claim.volume !== volume || claim.generation < (expected?.generation ?? 0));
+
 /** What a slot without a claim knows about a volume. The lists hold node IDs. */
 interface Heritage {
   readonly volume: string;
-  /** The nodes whose copies name the slot as their owner, newest first. */
-  readonly owned: readonly string[];
-  readonly unseen: string | undefined;
   /** The nodes on which slots write, or wrote, the volume. */
   readonly written: readonly string[];
   /** The nodes whose valid copy has files, and no later generation elsewhere. */
@@ -116,10 +114,6 @@ function inherited(
     ({ isEmpty, kind, nodeId }) => !isEmpty && kind === 'local' && !outdated.includes(nodeId),
   );
   const writers = users.filter((user) => user.role === Role.WRITER && ties(tx, user.kind, service));
-  const owner = writers.find((user) => user.isOwner && isSlot(user, slot) && filled.map(idOf).includes(user.nodeId));
-  // An outdated copy still names its last writer. With `wait`, it counts, so that the user has to choose.
-  const isPast = ({ isOwner = false, nodeId }: User): boolean =>
-    isOwner && outdated.includes(nodeId) && policyOf(tx, service) !== 'wait';
   // Two databases on one directory destroy it. Only services that ask for it go to a copy that others use.
   const taken = writers.filter(
     (user) => !shares(service) && !isSlot(user, slot) && tx.findByName('service', user.service),
@@ -127,12 +121,7 @@ function inherited(
   const closed = [...taken, ...copies.filter(({ kind }) => !ties(tx, kinds[kind], service))].map(idOf);
   const homes = homeOfNewSlot({
     volume,
-    owned: filled
-      .filter(({ identity }) => owner && identity?.owner === slotName(owner))
-      .sort((a, b) => lastGeneration(b.identity) - lastGeneration(a.identity))
-      .map(idOf),
-    unseen: unseenSuccessor(claimsIn(tx), inventories, volume)?.nodeId,
-    written: [...new Set(writers.filter((user) => !isPast(user)).map(idOf))],
+    written: [...new Set(writers.map(idOf))],
     filled: filled.map(idOf),
     empty: copies.filter(({ isEmpty }) => isEmpty).map(idOf),
     all: [...new Set([...users, ...valid].map(idOf))],
@@ -151,9 +140,6 @@ const among = (origin: Home['origin'], nodeIds: readonly string[]): Omit<Home, '
 const homeOfNewSlot = decision<Heritage, Omit<Home, 'volume'>[]>(
   'Where is the data of a slot without a claim?',
   {
-    // A restored store has forgotten the slot.
-    'a copy names the slot as its owner': ({ owned }) => among('own', owned.slice(0, 1)),
-    'a copy names a successor that is out of sight': ({ unseen }) => among('known', unseen ? [unseen] : []),
     'another slot has written files that this one may use': ({ written, fits, empty }) =>
       among(
         'known',

@@ -53,10 +53,9 @@ for (const policy of ['wait', 'follow'])
     await swarm.move('n2');
     swarm.setHost('n2', 'off');
     await swarm.control.removeNode('n2', true);
-    assert.match(
-      await swarm.deploy(withVolumes('db', ['data'], { policy })),
-      policy === 'wait' ? /has to wait: volume data is on host-n2, which was removed/ : /host-n2 has another volume/,
-    );
+    await swarm.deploy(withVolumes('db', ['data'], { policy }));
+    if (policy === 'wait') assert.match(swarm.ps(), /^PENDING volume data is on host-n2, which was removed/);
+    else assert.ok((await swarm.ls()).includes('data n2 left'));
   });
 
 test('assign --empty also replaces a task that still runs on the copy which it sets aside', async () => {

@@ -1,23 +1,26 @@
 /** Seeded histories of crashes and mistakes. The rules are those of docs/guides/volumes.md. */
 import assert from 'node:assert/strict';
 import crypto from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../../gossip/src/simulation/seeded-random.ts';
 import { isLong, testSeed } from '../../../base/testing.ts';
-import { History, type Step } from '../testing/volume-model/history.ts';
-import { type KnownFault, knownFaults, rules, Tally } from '../testing/volume-model/tally.ts';
+import { History } from '../testing/volume-model/history.ts';
+import { excuses, rules, Tally } from '../testing/volume-model/tally.ts';
+import { caseCounts, unknownCase } from './cases.ts';
 
 const histories = isLong ? 10_000 : 100;
+/** Together, these reach every case, of which some occur once in thousands of histories. After a change, look for others. */
+const rareSeeds = [1];
 
-async function play(seed: number, tally: Tally, script?: readonly Step[]): Promise<void> {
+async function play(seed: number, tally: Tally): Promise<void> {
   const [random, ids, { randomBytes }] = [seededRandom(seed), seededRandom(~seed), crypto];
   // IDs decide the order of tasks of the same age.
   Object.assign(crypto, { randomBytes: (length: number) => Buffer.from(ids.bytes(length)) });
   syncBuiltinESMExports();
-  tally.seed = seed;
   try {
-    await History.play((count) => Math.floor(random.next() * count), tally, script);
+    await History.play((count) => Math.floor(random.next() * count), tally);
   } catch (error) {
     assert.fail(`SKEIN_SEED=${seed}: ${(error as Error).message}`);
   } finally {
@@ -26,69 +29,44 @@ async function play(seed: number, tally: Tally, script?: readonly Step[]): Promi
   }
 }
 
-test(`${histories} histories show no fault but the known ones`, async (t) => {
+test(`${histories} histories keep the rules, and each case of the decisions runs`, async (t) => {
   const tally = new Tally();
-  for (let seed = testSeed(); seed < testSeed() + histories; seed++) await play(seed, tally);
+  /** By case: the first seed that has reached it. */
+  const seeds = new Map<string, number>();
+  const cases = () =>
+    [...caseCounts].flatMap(([question, counts]) =>
+      [...counts].map(([name, count]) => [`${question} ${name}`, count] as const),
+    );
+  for (const seed of [...rareSeeds, ...Array.from({ length: histories }, (_, index) => testSeed() + index)]) {
+    await play(seed, tally);
+    for (const [name, count] of cases()) if (count > 0 && !seeds.has(name)) seeds.set(name, seed);
+  }
   for (const line of tally.lines()) t.diagnostic(line);
+  for (const [name, count] of cases())
+    t.diagnostic(`${name}: ${count}${count ? `, first in seed ${seeds.get(name)}` : ''}`);
   assert.deepEqual(tally.weakRules(), [], 'these rules have judged less than half of their cases, or none');
+  const unused = cases().flatMap(([name, count]) => (count > 0 || name.endsWith(unknownCase) ? [] : name));
+  assert.deepEqual(
+    unused,
+    [],
+    'these cases never ran: add the seeds that a long search prints for them, or delete the cases',
+  );
 });
 
 test('a rule is too weak if it judges nothing, or less than half of its cases', () => {
   const tally = new Tally();
   assert.deepEqual(tally.weakRules(), Object.values(rules));
-  for (const outcome of ['judged', { excuse: 'any' }] as const) tally.count('ownData', outcome);
+  for (const outcome of ['judged', 'failover'] as const) tally.count('ownData', outcome);
   assert.ok(!tally.weakRules().includes(rules.ownData));
-  tally.count('ownData', { fault: 'firstTask' });
+  tally.count('ownData', 'failover');
   assert.ok(tally.weakRules().includes(rules.ownData));
 });
 
-/** Unlike the search above, these have to keep their seeds. */
-const examples: Record<KnownFault, [seed: number, script?: Step[]]> = {
-  unknownCopy: [700_296],
-  sharedCopy: [702_549],
-  renewedCopy: [1_000_641],
-  mistakenOwner: [1_009_744],
-  repeatedMove: [1_001_641],
-  leavesNode: [706_385],
-  firstTask: [
-    8,
-    [
-      ['scale', 'n1', 1],
-      ['back up', 'n1', 6],
-      ['swap the disk', 'n2', 0],
-      ['swap the disk', 'n3', 0],
-      ['restore', 'n1', 6],
-    ],
-  ],
-  startingTask: [
-    3,
-    [
-      ['update', 'n1', 1],
-      ['back up', 'n1', 0],
-      ['power off', 'n1', 18],
-      ['boot', 'n1', 0],
-      ['power off', 'n2', 0],
-      ['restore', 'n1', 6],
-    ],
-  ],
-  twoCopies: [
-    1,
-    [
-      ['update', 'n1', 0],
-      ['swap the disk', 'n1', 1],
-      ['update', 'n1', 18],
-    ],
-  ],
-};
-
-// A todo test may fail for any reason. So the test around it checks the reason.
-for (const fault of Object.keys(examples) as KnownFault[]) {
-  const [seed, script] = examples[fault];
-  test(`seed ${seed} shows the known fault ${fault}`, async (t) => {
-    const tally = new Tally();
-    await play(seed, tally, script);
-    const found = [...tally.faults.keys()];
-    await t.test('each task finds its last write', { todo: knownFaults[fault] }, () => assert.deepEqual(found, []));
-    assert.deepEqual(found, [fault], 'if the fault is fixed, remove it from the known ones; if not, find another seed');
-  });
-}
+test('every excuse is a limit that the guide names', () => {
+  const guide = readFileSync(new URL('../../../../../../docs/guides/volumes.md', import.meta.url), 'utf8');
+  const text = guide.replaceAll('**', '').replace(/\s+/g, ' ');
+  assert.deepEqual(
+    Object.values(excuses).filter((limit) => !text.includes(limit)),
+    [],
+  );
+});

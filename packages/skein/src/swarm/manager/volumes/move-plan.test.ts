@@ -9,10 +9,9 @@ import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { serviceSpec, TestCluster, withoutFeatures } from '../testing/cluster.ts';
 import { type Change, constrain, taskOf, withVolumes } from '../testing/volume-specs.ts';
-import { claimsIn, newClaim, Phase, State, writeClaims } from './claims.ts';
+import { claimsIn, newClaim, Phase, State, writeClaims, writeMove } from './claims.ts';
 import { groupOf, ofGeneration, rehome } from './groups.ts';
 import { MovePlanner } from './move-plan.ts';
-import { writeMove } from './mover.ts';
 
 const [MB, GB] = [1e6, 1e9];
 const database = (change?: Change) => withVolumes('db', ['data'], { policy: 'wait', change });

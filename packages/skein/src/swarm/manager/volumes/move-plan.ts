@@ -25,11 +25,12 @@ import {
   State,
   slotName,
 } from './claims.ts';
-import { copyIn, type Inventories, unseenSuccessor, wasRemoved } from './copies.ts';
+import { copyIn, type Inventories, wasRemoved } from './copies.ts';
 import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from './data.ts';
 import { disagreementOf } from './disagreement.ts';
 import { type Group, groupOf } from './groups.ts';
 import { describeVolume } from './homes.ts';
+import { rollCallObstacle } from './roll-call.ts';
 import { placedOn } from './users.ts';
 
 /** A move must not fill the target's disk. It needs a tenth more than it copies, within these bounds. */
@@ -81,10 +82,9 @@ export class MovePlanner {
       if (doubt) return doubt.text;
       if (copy.identity?.successor && own.length === 0)
         return `the copy of ${volume} on ${name} is stale: see "skein volume ls --cluster" for the valid one`;
-      // A move would make this copy the newest one, and end the wait for the real data.
-      const unseen = own.length === 0 && unseenSuccessor(claimsIn(tx), this.#inventories, volume);
-      if (unseen)
-        return `the newest known copy of ${volume} went to ${unseen.node}, and the one on ${name} is not that copy: compare them in "skein volume ls --cluster", and choose with "skein volume assign ${volume} NODE"`;
+      // A move would make this copy the newest one.
+      const unheard = rollCallObstacle(tx, volume);
+      if (unheard) return unheard;
       const stranger = copy.users.find(({ task }) => {
         const service = tx.get('service', tx.get('task', task)?.serviceId ?? '');
         return task === '' || (service !== undefined && !isMovable(service));
@@ -263,6 +263,9 @@ const targetObstacle = decision<Target, string>(
         `volume ${volume}${missing.service && ` of ${slotName(missing)}`} is missing on ${name}: mount its disk, or give it up with "skein volume rm --node ${name} ${volume}"`
       );
     },
+    'the disk of a copy is missing there': ({ volume, name, inventory }) =>
+      inventory?.missingDisks?.[volume] &&
+      `volume ${volume} is missing on ${name}: mount its disk. ${inventory.missingDisks[volume]}`,
     'nobody has decided about a copy there': ({ volume, name, copy, claims }) =>
       claims.some(({ state }) => state === State.NEWER || (state === State.LEFT && !copy)) &&
       `${name} has another volume ${volume} that nobody has decided about: see "skein volume ls --cluster"`,
@@ -273,8 +276,9 @@ const targetObstacle = decision<Target, string>(
     'the copy there is empty and unused': ({ copy, claims }) =>
       copy?.isEmpty && copy.kind === 'local' && claims.length === 0 && '',
   },
+  // The user may have moved the files by hand, so that copy may be the only one.
   ({ volume, name }) =>
-    `${name} has another volume ${volume}, which the move would replace: remove it with "skein volume rm --node ${name} ${volume}"`,
+    `${name} has another volume ${volume}, which the move would replace: compare them in "skein volume ls --cluster". If that one has the data, use it with "skein volume assign ${volume} ${name}". If nobody needs it, remove it with "skein volume rm --node ${name} ${volume}"`,
 );
 
 export const nameOfSlot = ({ serviceId, serviceAnnotations, slot }: Task): SlotName => ({

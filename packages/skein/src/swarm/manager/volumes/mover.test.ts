@@ -11,8 +11,7 @@ import { isLong } from '../../../base/testing.ts';
 import { setImage, TestCluster } from '../testing/cluster.ts';
 import { MovingCluster, standalone } from '../testing/moving-cluster.ts';
 import { type Change, containerOf, withVolumes } from '../testing/volume-specs.ts';
-import { claimsIn, isUnderWay, movesIn, newClaim, Phase, State, writeClaims } from './claims.ts';
-import { writeMove } from './mover.ts';
+import { claimsIn, isUnderWay, movesIn, newClaim, Phase, State, writeClaims, writeMove } from './claims.ts';
 
 const minute = 60_000;
 const database = (policy = 'wait', change?: Change) => withVolumes('db', ['data', 'log'], { policy, change });

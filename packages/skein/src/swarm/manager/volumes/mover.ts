@@ -22,6 +22,7 @@ import {
   Phase,
   Role,
   State,
+  writeMove,
 } from './claims.ts';
 import { groupOf, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
 import { nameOfSlot } from './move-plan.ts';
@@ -43,17 +44,6 @@ const jobsMs = 60 * 60_000;
 const jobPollMs = 250;
 const imageWait = 'waiting for the image: ';
 const installTimeoutMs = 60_000;
-/** Ended moves that are kept for their commands. */
-const keptMoves = 20;
-
-/** Changes a move. Nothing else writes the list. */
-export function writeMove(tx: WriteTransaction, move: VolumeMove): void {
-  const [cluster] = tx.list('cluster');
-  if (!cluster) return;
-  const all = [...cluster.volumeMoves.filter(({ id }) => id !== move.id), move];
-  const ended = all.filter((each) => !isUnderWay(each)).slice(-keptMoves);
-  tx.update('cluster', { ...cluster, volumeMoves: [...ended, ...all.filter(isUnderWay)] });
-}
 
 /**
  * Carries out the moves in the store. Each phase can be repeated, so a new leader continues where the former one died. One

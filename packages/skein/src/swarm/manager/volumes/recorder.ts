@@ -8,6 +8,7 @@ import { byRecency, donorsOn, hasRun, runs } from './adoption.ts';
 import { claimsIn, isCurrent, isOrdered, isSettled, isUndecided, Kind, maximumClaims, writeClaims } from './claims.ts';
 import { successorOf } from './corrections.ts';
 import { mountedBy, shares, slotSpecOf } from './data.ts';
+import { unheardNodes } from './roll-call.ts';
 import { withClaims } from './starts.ts';
 import { canBeAsked, type Survey } from './survey.ts';
 
@@ -84,7 +85,8 @@ export class ClaimRecorder implements LoopTask {
         else if (!node || !canBeAsked(node) || 'inventory' in (survey.read(nodeId, since) ?? {}))
           this.#unconfirmed.delete(nodeId);
       }
-      const watched = claimsIn(tx).all.flatMap((claim) => (isWatched(tx, claim) && tx.get('node', claim.nodeId)) || []);
+      const unsettled = claimsIn(tx).all.flatMap((claim) => (isWatched(tx, claim) ? claim.nodeId : []));
+      const watched = [...unsettled, ...unheardNodes(tx)].flatMap((id) => tx.get('node', id) ?? []);
       for (const { id } of new Set(watched.filter(canBeAsked)))
         survey.read(id, this.#context.clock.elapsed() - confirmMs / 2);
       return this.#unconfirmed.size + watched.length > 0;

@@ -6,6 +6,9 @@ import { restartTicks, Swarm, signal } from '../testing/database-swarm.ts';
 import { constrain, withVolumes } from '../testing/volume-specs.ts';
 import { changeClaims, claimsIn, State } from './claims.ts';
 
+/** If the node with the older copy answers first, the user chooses. */
+const newestOrWaiting = (node: string) => new RegExp(`^(${node} RUNNING$|PENDING .* host-${node} has a newer one)`);
+
 for (const policy of ['wait', 'follow'])
   for (const [ticks, state] of [
     [1, 'READY'],
@@ -40,8 +43,7 @@ for (const policy of ['wait', 'follow', 'share'])
         swarm.nodes.get(node).volumes.set('files', { writes: [0], identity });
       }
       await swarm.deploy(withVolumes('heir', ['files'], { policy }));
-      if (policy === 'wait') assert.match(swarm.ps('heir'), /^PENDING .* different copies on host-n2, host-n3/);
-      else assert.equal(swarm.ps('heir'), `${newest} RUNNING`);
+      assert.match(swarm.ps('heir'), newestOrWaiting(newest));
     });
 
 for (const way of ['a failover', 'assign'])
@@ -96,16 +98,19 @@ test('a forgotten copy stops the slot that it names, and the one whose data it c
   assert.deepEqual([swarm.ps(), swarm.ps('other')], ['n3 RUNNING', 'n3 RUNNING']);
 });
 
-test('a forgotten slot that takes the copy of another service hears where its own has gone', async () => {
+test('a forgotten slot that takes the copy of another service keeps track of its own', async () => {
   await using swarm = await Swarm.with({ policy: 'follow' });
   await swarm.move('n2');
   swarm.control.removeService(swarm.id());
   await swarm.pass(6);
-  swarm.store.update((tx) => changeClaims(tx, () => []));
   swarm.setHost('n2', 'off');
   swarm.nodes.get('n3').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'gone.1' } });
-  assert.match(await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' })), /host-n2 .* another volume data/);
-  assert.match(swarm.ps(), /^n3 RUNNING/);
+  await swarm.forgetClaims();
+  await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' }));
+  assert.deepEqual(
+    [swarm.ps(), await swarm.ls()],
+    ['n3 RUNNING', ['data n1 stale', 'data n2 left', 'data n3 current']],
+  );
 });
 
 test('a forgotten slot returns to the copy that names it, also if a reader was there first', async () => {
@@ -163,7 +168,7 @@ test('after a restore, the task waits for the newer copy also if the older one i
 });
 
 for (const latest of ['n1', 'n2', 'n3'])
-  test(`of the copies that name a forgotten slot, it returns to the latest one on ${latest}`, async () => {
+  test(`of the copies that name a forgotten slot, it takes none but the latest one on ${latest}`, async () => {
     await using swarm = await Swarm.with({ policy: 'follow' });
     for (const [id, { volumes }] of swarm.nodes.all) {
       const copy = volumes.get('data') ?? { writes: [0] };
@@ -171,14 +176,15 @@ for (const latest of ['n1', 'n2', 'n3'])
       volumes.set('data', { ...copy, identity: { data: id, ...copy.identity, generation, owner: 'other.1' } });
     }
     await swarm.deploy(withVolumes('other', ['data'], { policy: 'follow' }));
-    assert.equal(swarm.ps('other'), `${latest} RUNNING`);
+    assert.match(swarm.ps('other'), newestOrWaiting(latest));
   });
 
-test('a task that fails over names its old copy, whose writer only the disk knows', async () => {
+test('a task that fails over keeps track of its old copy, whose writer only the disk knows', async () => {
   await using swarm = await Swarm.with({ policy: 'follow' });
   swarm.nodes.get('n2').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'app.1' } });
   swarm.setActive('n1');
-  assert.match(await swarm.deploy(withVolumes('app', ['data'], { policy: 'follow' })), /the old data is on host-n2/);
+  await swarm.deploy(withVolumes('app', ['data'], { policy: 'follow' }));
+  assert.deepEqual([swarm.ps('app'), await swarm.ls()], ['n1 RUNNING', ['data n1 current', 'data n2 left']]);
 });
 
 for (const policy of ['wait', 'follow'])
@@ -199,11 +205,11 @@ for (const policy of ['wait', 'follow'])
     assert.deepEqual([swarm.ps(), await swarm.ls()], ['n2 RUNNING', ['data n1 stale', 'data n2 current']]);
   });
 
-test('the source of a move refuses its task while the target is down, and so does a store that knows neither', async () => {
+test('after an unnoticed restore, the source of a move refuses its task while the target is down, also without any claim', async () => {
   await using swarm = await Swarm.with();
   const restore = swarm.backUp();
   await swarm.move('n2');
-  await restore();
+  await restore(false);
   swarm.setHost('n2', 'off');
   await swarm.pass(restartTicks);
   assert.match(swarm.ps(), /^PENDING volume data on host-n1 was replaced by a copy on host-n2/);
@@ -221,20 +227,17 @@ for (const stray of [[], [0]])
     await swarm.scale(0n);
     const written = swarm.nodes.get('n1').read('data');
     await swarm.move('n2');
-    swarm.store.update((tx) => changeClaims(tx, () => []));
     swarm.setHost('n2', 'off');
     swarm.nodes.get('n3').volumes.set('data', { writes: stray });
-    await assert.rejects(
-      swarm.finish(swarm.volumes.locate('data', '--node', signal)),
-      /volume data has separate copies on host-n2, host-n3: choose one with --node/,
-    );
+    await swarm.forgetClaims();
+    assert.equal(await swarm.finish(swarm.volumes.locate('data', '--node', signal)), 'n2');
     // As if the move had ended after its seal.
     swarm.nodes.get('n2').volumes.delete('data');
     swarm.setHost('n2', 'up');
     await swarm.scale(1n);
     const move = (From: string) => swarm.finish(swarm.volumes.startMove({ Volume: 'data', Node: 'n2', From }, signal));
-    await assert.rejects(move(''), /separate copies/);
-    await assert.rejects(move('n3'), /the newest known copy of data went to host-n2.*"skein volume assign data NODE"/);
+    assert.match(swarm.ps(), /^PENDING volume data on host-n2 is missing/);
+    await assert.rejects(move('n3'), /host-n2 has a volume data of its own, for db.1/);
     await swarm.assign('n1');
     assert.equal(swarm.ps(), 'n1 RUNNING');
     assert.deepEqual(swarm.nodes.get('n1').read('data').slice(0, written.length), written);

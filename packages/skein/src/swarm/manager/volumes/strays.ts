@@ -3,9 +3,22 @@ import { lastGeneration, type VolumeIdentity } from '../../../base/containers/vo
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { NodeVolume } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isOnNode } from '../tasks.ts';
+import { isOnNode, isWanted } from '../tasks.ts';
 import { decision } from './cases.ts';
-import { type Claims, claimsIn, claimsOn, isCurrent, moveOf, Need, newClaim, State, slotName } from './claims.ts';
+import {
+  type Claims,
+  claimsIn,
+  claimsOn,
+  hows,
+  isCurrent,
+  maximumClaims,
+  moveOf,
+  Need,
+  newClaim,
+  State,
+  slotName,
+  unknownUser,
+} from './claims.ts';
 
 interface Stray {
   readonly identity: VolumeIdentity;
@@ -15,8 +28,10 @@ interface Stray {
   readonly isRemembered: boolean;
   /** The current claims whose slots may have written this copy: those of the same data, and its owner's. */
   readonly related: readonly VolumeClaim[];
+  /** The slot that the copy names, if that has no current claim for the volume. */
+  readonly forgotten: Pick<VolumeClaim, 'service' | 'slot'> | undefined;
 }
-type Finding = Pick<VolumeClaim, 'state' | 'need' | 'service' | 'slot'>;
+type Finding = Partial<Omit<VolumeClaim, '$typeName'>>;
 
 /** @param uncorrected the claims before this answer of the node. */
 export function strayClaims(
@@ -25,13 +40,16 @@ export function strayClaims(
   { name: volume, identity }: NodeVolume,
   uncorrected: Claims,
 ): VolumeClaim[] {
-  if (!identity || moveOf(tx, volume, nodeId)) return [];
+  // At the limit, a new claim would only push out another one, which the next answer brings back.
+  if (!identity || moveOf(tx, volume, nodeId) || uncorrected.all.length >= maximumClaims) return [];
   const { data, generation } = identity;
   const current = claimsIn(tx).ofVolume(volume).filter(isCurrent);
   const isClaimed = claimsOn(tx, volume, nodeId).some(
     (each) => ['', data].includes(each.data) || each.need === Need.EMPTY,
   );
-  const expected = tx.tasksByNode(nodeId).flatMap((task) => (isOnNode(task) ? task.expectedVolumes : []));
+  const expected = tx
+    .tasksByNode(nodeId)
+    .flatMap((task) => (isOnNode(task) && isWanted(task) ? task.expectedVolumes : []));
   const findings = findingsOf({
     identity,
     isExpected: expected.some((each) => each.volume === volume && each.generation === generation),
@@ -42,8 +60,14 @@ export function strayClaims(
       // In a generation that the store has forgotten, the owner may have joined the copy of another slot.
       ...current.filter((claim) => claim.data !== '' && claim.nodeId !== nodeId && slotName(claim) === identity.owner),
     ],
+    forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : ownerOf(identity),
   });
-  return findings.map((finding) => newClaim(tx, { ...finding, volume, nodeId, data, generation }));
+  return findings.map((finding) => ({ ...newClaim(tx, { volume, nodeId, data, generation }), ...finding }));
+}
+
+function ownerOf({ owner = '' }: VolumeIdentity): Stray['forgotten'] {
+  const [, service, slot] = /^(.+)\.(\d+)$/.exec(owner) ?? [];
+  return service && slot ? { service, slot: BigInt(slot) } : undefined;
 }
 
 const findingsOf = decision<Stray, Finding[]>(
@@ -67,6 +91,26 @@ const findingsOf = decision<Stray, Finding[]>(
       !identity.successor &&
       lastGeneration(identity) !== first.generation && [
         { state: State.LEFT, need: Need.CHOSEN, service: first.service, slot: first.slot },
+      ],
+    // Without the ID of its service, the slot yields to another one that the store knows as the copy's writer.
+    'it names a slot that the store has forgotten': ({ forgotten, identity }) =>
+      forgotten && !identity.successor && [{ ...forgotten, userId: unknownUser }],
+    // The successor's node may be down. Its claim keeps a new slot from starting without the data.
+    'it names a successor that the store has forgotten': ({ related, isClaimed, forgotten, identity: { successor } }) =>
+      successor &&
+      !isClaimed &&
+      related.length === 0 && [
+        {
+          ...forgotten,
+          state: [State.MOVED, State.GIVEN_UP].find((each) => hows[each] === successor.how) ?? State.LEFT,
+        },
+        {
+          ...forgotten,
+          userId: unknownUser,
+          nodeId: successor.nodeId,
+          hostname: successor.node,
+          generation: successor.generation,
+        },
       ],
   },
   // The copy stays without a claim. If a new slot finds several such copies, it waits for the user's choice.

@@ -14,6 +14,7 @@ import { slotSpecOf } from './data.ts';
 import { volumesOf } from './homes.ts';
 
 export const listTimeoutMs = 5_000;
+const longestListMs = 30_000;
 /** Each question costs a TLS handshake. */
 export const questionsAtOnce = 16;
 const retryMs = 1_000;
@@ -105,9 +106,16 @@ export class Survey implements Disposable {
     }
   }
 
+  /** An overloaded node would never finish if each question had the same limit. */
+  #patienceWith(nodeId: string): number {
+    const last = this.#answers.get(nodeId);
+    return Math.min(longestListMs, Math.max(listTimeoutMs, last ? 2 * (last.answeredAt - last.askedAt) : 0));
+  }
+
   async #ask(nodeId: string): Promise<void> {
     const { store, clock } = this.#context;
     const askedAt = clock.elapsed();
+    const patienceMs = this.#patienceWith(nodeId);
     let answer: Answer;
     let basis = this.#basis(nodeId);
     try {
@@ -122,7 +130,7 @@ export class Survey implements Disposable {
           slot: String(slot),
         }));
       const paths = store.view((tx) => pathsFor(tx, nodeId));
-      const inventory = await this.#nodes.list(nodeId, withTimeout(this.#stop.signal, listTimeoutMs), [], {
+      const inventory = await this.#nodes.list(nodeId, withTimeout(this.#stop.signal, patienceMs), [], {
         donors,
         paths,
       });

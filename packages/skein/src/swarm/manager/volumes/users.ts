@@ -3,16 +3,14 @@ import type { ExpectedVolume, Service, VolumeClaim } from '../../../base/swarmki
 import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
-import { claimsIn, isCurrent, isSettled, Kind, nodeName, Role, slotName } from './claims.ts';
+import { claimsIn, isCurrent, Kind, nodeName, Role, slotName } from './claims.ts';
 import { copiesOf, type Inventories } from './copies.ts';
 import { dataOf, policyOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
 
 const stackLabel = 'com.docker.stack.namespace';
 
-/** `isOwner`: only the copy itself names the slot. */
 export type User = Pick<VolumeClaim, 'service' | 'slot' | 'nodeId' | 'kind' | 'role'> & {
   readonly userId?: string;
-  readonly isOwner?: boolean;
   /** Of a task that is placed. */
   readonly expected?: ExpectedVolume | undefined;
 };
@@ -31,24 +29,8 @@ export function placedOn(tx: ReadTransaction, nodeId: string, volume: string): U
   });
 }
 
-export function usersOf(tx: ReadTransaction, volume: string, inventories: Inventories, placed: PlacedWith): User[] {
-  return [...claimsIn(tx).ofVolume(volume).filter(isCurrent), ...ownersOf(tx, volume, inventories), ...placed(volume)];
-}
-
-/** @returns the writers that only their copies name, as after a restore. */
-export function ownersOf(tx: ReadTransaction, volume: string, inventories: Inventories): User[] {
-  // The claim of a reader or a job does not tell who writes.
-  const claims = claimsIn(tx)
-    .ofVolume(volume)
-    .filter((claim) => claim.role === Role.WRITER || !isCurrent(claim) || !isSettled(claim));
-  return copiesOf(inventories, volume).flatMap(({ nodeId, identity }) => {
-    const [, service, slot] = /^(.+)\.(\d+)$/.exec(identity?.owner ?? '') ?? [];
-    const isClaimed = claims.some(
-      (claim) => claim.nodeId === nodeId && (claim.data === identity?.data || !isSettled(claim)),
-    );
-    if (!service || !slot || identity?.successor || isClaimed) return [];
-    return { service, slot: BigInt(slot), nodeId, kind: Kind.LOCAL, role: Role.WRITER, isOwner: true };
-  });
+export function usersOf(tx: ReadTransaction, volume: string, placed: PlacedWith): User[] {
+  return [...claimsIn(tx).ofVolume(volume).filter(isCurrent), ...placed(volume)];
 }
 
 /** The services of a stack ask to share a volume by mounting it, unless a label says otherwise. */
@@ -72,11 +54,11 @@ export function otherWriters(
   return new Map(
     written.flatMap(({ volume }) => {
       // A service that was created again has not used the copy yet, and another one may have taken it over.
-      const users = usersOf(tx, volume, inventories, placed).filter(
+      const users = usersOf(tx, volume, placed).filter(
         ({ role, service, userId }) =>
           role === Role.WRITER && (!userId || userId === tx.findByName('service', service)?.id),
       );
-      const own = users.filter((user) => isSlot(user, slot) && !user.isOwner).map(({ nodeId }) => nodeId);
+      const own = users.filter((user) => isSlot(user, slot)).map(({ nodeId }) => nodeId);
       const isFree = new Set(
         copiesOf(inventories, volume).flatMap(({ kind, nodeId }) => (kind === 'local' ? [] : nodeId)),
       );

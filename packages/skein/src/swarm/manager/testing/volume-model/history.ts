@@ -1,7 +1,7 @@
 /** For tests: plays what users and their machines do to a database, at random. */
 import { create } from '@bufbuild/protobuf';
 import { isRetired, lastGeneration } from '../../../../base/containers/volume-identity.ts';
-import type { Service, VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
+import type { Service, Task, VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
 import {
   NodeSpec_Availability,
   ReplicatedJobSchema,
@@ -15,20 +15,21 @@ import {
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isWanted, stateOf } from '../../tasks.ts';
-import { claimsIn, isUnderWay, movesIn, Phase } from '../../volumes/claims.ts';
+import { claimsIn, isLegal, isUnderWay, movesIn, Phase } from '../../volumes/claims.ts';
 import { isPrunable } from '../../volumes/needs.ts';
 import { setImage } from '../cluster.ts';
 import { emptyDisk, type FakeDisk } from '../volume-nodes.ts';
-import { taskOf, withVolumes } from '../volume-specs.ts';
+import { constrain, taskOf, withVolumes } from '../volume-specs.ts';
+import { followAdvice, type Hands } from './advice.ts';
+import { slotOf, writes } from './causes.ts';
 import type { Tally } from './tally.ts';
 import { nodeIds, World } from './world.ts';
 
 const steps = 16;
 /** For the last restart, which waits five seconds, and the last move. */
 const settleTicks = 30;
-
-/** The name of an action, its node, and the ticks that pass after it. */
-export type Step = readonly [action: string, node: string, ticks: number];
+/** Each volume of each slot may need a command of its own. */
+const adviceRounds = 8;
 
 export class History {
   readonly #world: World;
@@ -40,11 +41,10 @@ export class History {
   /** By node: the disk that it has booted without. */
   readonly #unmounted = new Map<string, FakeDisk>();
 
-  /** @param script replaces the random steps, for an order that is too rare by chance. */
-  static async play(draw: World['draw'], tally: Tally, script?: readonly Step[]): Promise<void> {
+  static async play(draw: World['draw'], tally: Tally): Promise<void> {
     await using world = new World(draw, tally);
     try {
-      await new History(world).#play(script);
+      await new History(world).#play();
     } catch (cause) {
       const disks = world.nodes.all.flatMap(([id, { volumes }]) =>
         [...volumes].map(
@@ -70,6 +70,9 @@ export class History {
     this.#policy = this.#pick(['wait', 'wait', 'follow', 'share']);
     this.#volumes = this.#pick([['data'], ['data'], ['data', 'log']]);
     world.store.watch((events) => {
+      const illegal = world.store.view(claimsIn).all.find((claim) => !isLegal(claim));
+      if (illegal)
+        world.failures.push(new Error(`the claim of ${illegal.service} on ${illegal.nodeId} has no legal state`));
       for (const { table, previous } of events)
         if (table === 'cluster') this.#noteMoves((previous as { volumeMoves?: VolumeMove[] } | undefined)?.volumeMoves);
     });
@@ -81,7 +84,7 @@ export class History {
         for (const volume of volumes) this.#world.ledger.moved(from, volume);
   }
 
-  async #play(script: readonly Step[] | undefined): Promise<void> {
+  async #play(): Promise<void> {
     const world = this.#world;
     await world.restartLoops();
     world.note(`${this.#policy}, ${this.#volumes}`);
@@ -92,13 +95,12 @@ export class History {
     const actions = Object.entries(this.#actions()).flatMap(([name, [weight, act]]) =>
       Array.from({ length: weight }, () => ({ name, act })),
     );
-    for (let step = 0; step < (script?.length ?? steps); step++) {
-      const [wanted, place, ticks] = script?.[step] ?? [];
-      const { name, act } = this.#pick(actions.filter((each) => each.name === (wanted ?? each.name)));
-      const node = place ?? this.#pick(nodeIds);
+    for (let step = 0; step < steps; step++) {
+      const { name, act } = this.#pick(actions);
+      const node = this.#pick(nodeIds);
       world.note(`> ${name} (${node})`);
       await act(node);
-      await world.pass(ticks ?? this.#pick([0, 1, 1, 2, 3, 6, 18]));
+      await world.pass(this.#pick([0, 1, 1, 2, 3, 6, 18]));
     }
     await this.#recover();
   }
@@ -113,7 +115,7 @@ export class History {
       'power off': [3, (node) => world.setHost(node, 'off')],
       'kill the daemon': [1, (node) => world.isUp(node) && world.setHost(node, 'no daemon')],
       boot: [3, () => nodeIds.map((node) => world.setHost(node, 'up'))],
-      'swap the disk': [2, (node) => this.#swapDisk(node)],
+      'swap the disk': [2, (node) => this.#swapDisk(node, world.draw(3) > 0)],
       'new leader': [1, () => world.endCommands().then(() => world.restartLoops())],
       'lose answers': [1, () => world.nodes.loseAnswers()],
       'back up': [2, () => this.#backUp()],
@@ -153,6 +155,8 @@ export class History {
         },
       ],
       prune: [2, (node) => this.#prune(node)],
+      'copy files by hand': [1, (node) => this.#copyByHand(volume(), node)],
+      constrain: [1, (node) => this.#change(this.#pick(['db', 'other']), constrain(`node.id!=${node}`))],
       'docker run': [1, (node) => this.#runContainer(node, volume())],
     };
   }
@@ -169,6 +173,7 @@ export class History {
     if (this.#service(name)) return;
     const isGuest = name === 'job' || name === 'reader';
     const spec = withVolumes(name, this.#volumes, { policy: this.#policy, mount: { readOnly: isGuest } });
+    if (name === 'other' && this.#world.draw(3) === 0) constrain(`node.id!=${this.#pick(nodeIds)}`)(spec);
     const order = this.#pick([UpdateConfig_UpdateOrder.STOP_FIRST, UpdateConfig_UpdateOrder.START_FIRST]);
     if (name === 'job') {
       spec.mode = {
@@ -210,14 +215,19 @@ export class History {
     if (isMember) world.control.removeNode(node, true);
   }
 
-  /** The host boots without its disk, or with it again. What was written in between is hidden then. */
-  #swapDisk(id: string): void {
+  /**
+   * The host boots without its disk, or with it again. What was written in between is hidden then.
+   * @param isNoticed false if another disk is mounted in its place.
+   */
+  #swapDisk(id: string, isNoticed = true): void {
     const node = this.#world.nodes.get(id);
     const own = this.#unmounted.get(id);
     this.#world.setHost(id, 'off');
     if (own) for (const volume of this.#volumes) this.#world.ledger.giveUp(volume, id);
     if (own) this.#unmounted.delete(id);
     else this.#unmounted.set(id, node.disk);
+    const used = [...node.volumes].flatMap(([name, { identity }]) => (identity ? name : []));
+    node.missing = new Set(!own && isNoticed ? used : []);
     node.disk = own ?? emptyDisk();
     this.#world.setHost(id, 'up');
   }
@@ -261,14 +271,48 @@ export class History {
     });
   }
 
-  /** The ledger is not told: advice must lose nothing. */
+  /** @returns the tasks that should run, and say why they do not. */
+  #waiting(): Task[] {
+    return this.#world.tasks().filter((task) => isWanted(task) && stateOf(task) < TaskState.READY && task.status?.err);
+  }
+
+  /** The ledger is not told: advice must lose nothing. Writers come first, because the others go to their data. */
   #followAdvice(): void {
-    const errors = this.#world
-      .tasks()
-      .flatMap((task) => (isAlive(task) && isWanted(task) ? (task.status?.err ?? '') : []));
-    const [, From, Volume, Node] =
-      /use it with "skein volume assign --from (\S+) (\S+) (\S+)"/.exec(errors.join()) ?? [];
-    if (From && Volume && Node) this.#assign({ From, Volume, Node, Empty: false }, false);
+    const world = this.#world;
+    const waiting = this.#waiting().filter(({ status }) => !hasToYield(status?.err));
+    const task = waiting.find(writes) ?? waiting[0];
+    if (!task) return;
+    world.note(`  ${slotOf(task)}: ${task.status?.err}`);
+    followAdvice(this.#hands, task);
+  }
+
+  readonly #hands: Hands = {
+    repair: (nodeId, { serviceAnnotations }) => {
+      const lacksDisk = this.#unmounted.has(nodeId);
+      if (lacksDisk) this.#swapDisk(nodeId);
+      this.#world.setHost(nodeId, 'up');
+      this.#setAvailability(nodeId, NodeSpec_Availability.ACTIVE);
+      this.#change(serviceAnnotations?.name ?? '', constrain());
+      return lacksDisk;
+    },
+    assign: (request, task) => {
+      const from = this.#world.nodes.all.find(([id]) => request.From.endsWith(id));
+      if (from && !request.Node.endsWith(from[0]))
+        for (const copy of from[1].volumes.values()) if (writes(task)) this.#world.ledger.causes.replaced(copy, task);
+      this.#assign(request, request.Empty);
+    },
+    move: (Volume, Node) =>
+      this.#world.command('move', (signal) => this.#world.volumes.startMove({ Volume, Node, From: '' }, signal)),
+    compare: (task, volume) => this.#world.ledger.newestFor(task, volume),
+  };
+
+  /** A backup that is restored by hand looks the same. */
+  #copyByHand(volume: string, nodeId: string): void {
+    const { nodes } = this.#world;
+    const source = nodes.all.map(([, { volumes }]) => volumes.get(volume)).find((copy) => copy?.writes.length);
+    const target = nodes.get(nodeId);
+    if (source && this.#world.isUp(nodeId) && !target.volumes.has(volume) && !target.missing.has(volume))
+      target.volumes.set(volume, { writes: [0] });
   }
 
   #removeCopy(volume: string, nodeId: string, force: boolean): void {
@@ -344,14 +388,17 @@ export class History {
       this.#setAvailability(id, NodeSpec_Availability.ACTIVE);
     }
     await world.pass(settleTicks);
-    this.#followAdvice();
-    await world.pass(settleTicks / 3);
-    const isMoving = world.store.view(movesIn).some(isUnderWay);
+    const open = () => this.#waiting().filter(({ status }) => !hasToYield(status?.err));
+    for (let round = 0; round < adviceRounds && open().length > 0; round++) {
+      this.#followAdvice();
+      await world.pass(settleTicks);
+    }
     for (const task of world.tasks().filter((each) => isWanted(each) && each.desiredState > TaskState.READY)) {
-      const reason = stateOf(task) < TaskState.READY ? (task.status?.err ?? '') : undefined;
-      const isSilent = reason !== undefined && !/"skein volume|label skein/.test(reason);
-      const excuse = isMoving && /is moving to/.test(reason ?? '') && 'the task waits for a move';
-      world.ledger.judge('advice', isSilent && `${task.serviceAnnotations?.name} says "${reason}"`, excuse);
+      const isStuck = stateOf(task) < TaskState.READY && !hasToYield(task.status?.err);
+      world.ledger.judge('advice', isStuck && `${slotOf(task)} says "${task.status?.err}"`);
     }
   }
 }
+
+/** The copy has another writer. The remedies for that change what the user has asked for, and have their own tests. */
+const hasToYield = (reason = ''): boolean => /a second writer could destroy it/.test(reason);

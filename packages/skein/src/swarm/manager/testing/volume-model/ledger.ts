@@ -1,9 +1,10 @@
 /** For tests: knows every write, and judges by the rules of docs/guides/volumes.md. It reads no claim. */
+import { isRetired, lastGeneration } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { policyOf, serviceName } from '../../volumes/data.ts';
 import type { FakeVolume } from '../volume-nodes.ts';
 import { Causes, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
-import { type Rule, rules } from './tally.ts';
+import { type Excuse, type Rule, rules } from './tally.ts';
 
 export class Ledger {
   readonly causes: Causes;
@@ -22,7 +23,9 @@ export class Ledger {
 
   constructor(world: World) {
     this.#world = world;
-    this.causes = new Causes(world, this.#all, (task) => this.#lastWrites(task));
+    this.causes = new Causes(world, this.#all, (task) =>
+      volumesOf(task).flatMap((volume) => this.#lastWrite(task, volume) ?? []),
+    );
     world.store.watch((events) => {
       for (const task of events.flatMap(({ table, object }) => (table === 'task' ? (object as Task) : [])))
         if (task.nodeId !== '' && writes(task)) this.#writers.add(slotOf(task));
@@ -30,8 +33,8 @@ export class Ledger {
   }
 
   /** Counts a case of a rule. @param violation false or undefined if the rule holds. */
-  judge(rule: Rule, violation: string | false | undefined, excuse?: string | false): void {
-    this.#world.tally.count(rule, excuse ? { excuse } : 'judged');
+  judge(rule: Rule, violation: string | false | undefined, excuse?: Excuse | false): void {
+    this.#world.tally.count(rule, excuse || 'judged');
     if (violation && !excuse) this.#world.failures.push(new Error(`${rules[rule]}, but ${violation}`));
   }
 
@@ -39,7 +42,7 @@ export class Ledger {
     if (!writes(task)) return;
     for (const volume of volumesOf(task)) {
       const [number, slot, copy] = [this.#all.length + 1, slotOf(task), this.#copy(task.nodeId, volume)];
-      const write = { number, slot, volume, task, copy, identity: copy?.identity };
+      const write = { number, slot, volume, task, copy };
       this.#all.push(write);
       copy?.writes.push(number);
       if (!this.#disowned.has(task.id)) this.#last.set(`${slot} ${volume}`, write);
@@ -71,6 +74,15 @@ export class Ledger {
     this.#hasMoved = true;
   }
 
+  /** @returns the node on which a user who compares the copies finds a task's newest data, if any. */
+  newestFor(task: Task, volume: string): string | undefined {
+    const last = this.#lastWrite(task, volume);
+    const holders = this.#world.nodes.all.filter(([id]) => this.#copy(id, volume)?.writes.includes(last?.number ?? -1));
+    const rank = (id: string): number =>
+      lastGeneration(this.#copy(id, volume)?.identity) - Number(isRetired(this.#copy(id, volume)?.identity));
+    return holders.map(([id]) => id).sort((a, b) => rank(b) - rank(a))[0];
+  }
+
   /** The user has asked for this copy, whatever it is. */
   revive(copy: FakeVolume | undefined): void {
     if (copy) this.#moved.delete(copy);
@@ -100,11 +112,10 @@ export class Ledger {
     for (const last of held) {
       const remains = this.#world.nodes.all.some(([id]) => this.#copy(id, volume)?.writes.includes(last.number));
       const violation = !remains && `${what} has removed write ${last.number} of ${last.slot}`;
-      if (this.#moved.has(copy))
-        this.judge('removal', violation, !remains && 'the copy was moved away, and the new one is gone or away');
+      if (this.#moved.has(copy)) this.judge('removal', violation, !remains && 'onlyStale');
       else if (this.#hasService(last.slot)) this.judge('removal', violation);
       else {
-        this.judge('removal', violation, 'the service was removed');
+        this.judge('removal', violation, 'unneeded');
         this.#last.delete(`${last.slot} ${volume}`);
       }
     }
@@ -112,27 +123,26 @@ export class Ledger {
 
   #findsLastWrite(task: Task, policy: string | undefined, volume: string): void {
     const rule = writes(task) ? 'ownData' : 'hostsData';
-    const candidates = this.#lastWrites(task).filter((each) => each.volume === volume);
-    const last = candidates.find(({ slot }) => this.#hasService(slot)) ?? candidates[0];
+    const last = this.#lastWrite(task, volume);
     if (!last) return;
     const isMissing = !this.#copy(task.nodeId, volume)?.writes.includes(last.number);
-    const excuse = (!writes(task) && this.#hasNoHost(last)) || this.causes.excuse(task, policy, last);
-    const fault = isMissing && !excuse && this.causes.fault(task, policy, last);
-    if (fault) this.#world.tally.count(rule, { fault });
-    else this.judge(rule, isMissing && `${slotOf(task)} starts without write ${last.number} of ${volume}`, excuse);
+    const excuse =
+      (!writes(task) && this.#hasNoHost(last) && 'noHost') || (isMissing && this.causes.excuse(task, policy, last));
+    this.judge(rule, isMissing && `${slotOf(task)} starts without write ${last.number} of ${volume}`, excuse);
     if (isMissing) this.#last.delete(`${slotOf(task)} ${volume}`);
   }
 
-  /** @returns why a job or a reader has no single writer to go to. */
-  #hasNoHost(last: Write): string | false {
-    if (!this.#hasService(last.slot)) return "the writer's service was removed";
-    const writers = [...this.#writers].filter((slot) => this.#hasService(slot));
-    return writers.length > 1 && 'several slots write a volume of this name';
+  /** @returns whether a job or a reader has no single writer to go to. */
+  #hasNoHost(last: Write): boolean {
+    return !this.#hasService(last.slot) || [...this.#writers].filter((slot) => this.#hasService(slot)).length > 1;
   }
 
-  /** @returns those of a writer's slot, and all of them for a job or a reader. */
-  #lastWrites(task: Task): Write[] {
-    return [...this.#last.values()].filter(({ slot }) => !writes(task) || slot === slotOf(task));
+  /** @returns that of a writer's slot. For a job or a reader, that of any slot. */
+  #lastWrite(task: Task, volume: string): Write | undefined {
+    const candidates = [...this.#last.values()].filter(
+      (each) => each.volume === volume && (!writes(task) || each.slot === slotOf(task)),
+    );
+    return candidates.find(({ slot }) => this.#hasService(slot)) ?? candidates[0];
   }
 
   #hasService(slot: string): boolean {
