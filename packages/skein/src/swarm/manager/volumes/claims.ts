@@ -30,6 +30,8 @@ export const hows: Partial<Record<State, Successor['how']>> = {
 
 /** Stands in for the ID of a claim's last user, if the store does not know that service. */
 export const unknownUser = 'removed';
+/** The same for a copy that only another copy's disk names. A move may have failed before that copy arrived. */
+export const unseenUser = 'unseen';
 
 export interface Claims {
   readonly all: readonly VolumeClaim[];
@@ -107,7 +109,9 @@ export function newerThan(
 
 /** A move that a restored store has forgotten leaves a sealed source without one. @returns whether that generation is in use. */
 export const hasSuccessor = (claims: Claims, volume: string, generation: number): boolean =>
-  claims.ofVolume(volume).some((claim) => isCurrent(claim) && claim.generation >= generation);
+  claims
+    .ofVolume(volume)
+    .some((claim) => isCurrent(claim) && claim.userId !== unseenUser && claim.generation >= generation);
 
 /** @returns whether the copy on a node was superseded, and no slot has written to it since. */
 export function isStale(claims: Claims, volume: string, nodeId: string): boolean {

@@ -24,6 +24,7 @@ import {
   State,
   slotName,
   unknownUser,
+  unseenUser,
   writeClaims,
 } from './claims.ts';
 import { copyIn, wasRemoved } from './copies.ts';
@@ -201,7 +202,12 @@ function changed(claim: VolumeClaim, fields: Partial<VolumeClaim>): VolumeClaim 
 }
 
 const settled = (claim: VolumeClaim, { data, generation }: VolumeIdentity): Correction => ({
-  claim: changed(claim, { data, generation, need: Need.EXISTING }),
+  claim: changed(claim, {
+    data,
+    generation,
+    need: Need.EXISTING,
+    ...(claim.userId === unseenUser && { userId: unknownUser }),
+  }),
 });
 
 const isOwner = (claim: VolumeClaim): boolean => isWriter(claim) && claim.service !== '';

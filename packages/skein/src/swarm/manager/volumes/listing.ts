@@ -5,16 +5,29 @@ import type { ClusterVolume } from '../../../base/engine-api/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { NodeVolume } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { claimsIn, hasSuccessor, isCurrent, isStale, Kind, moveOf, Need, nodeName, State, slotName } from './claims.ts';
+import {
+  claimsIn,
+  claimsOn,
+  hasSuccessor,
+  isCurrent,
+  isOrdered,
+  isStale,
+  isUndecided,
+  Kind,
+  moveOf,
+  Need,
+  nodeName,
+  State,
+  slotName,
+  unseenUser,
+} from './claims.ts';
 import { copyIn, type Inventories } from './copies.ts';
 
 export function listCopies(tx: ReadTransaction, inventories: Inventories): ClusterVolume[] {
-  const isUnseen = ({ nodeId, volume, kind, need, state }: VolumeClaim): boolean => {
+  const isUnseen = (claim: VolumeClaim): boolean => {
+    const { nodeId, volume, kind } = claim;
     const inventory = inventories.get(nodeId);
-    const isDue =
-      state === State.CURRENT
-        ? need !== Need.EMPTY && need !== Need.ANY
-        : state === State.LEFT || state === State.NEWER;
+    const isDue = isCurrent(claim) ? !isOrdered(claim) : isUndecided(claim);
     return kind === Kind.LOCAL && (!inventory || (isDue && !copyIn(inventory, volume) && !moveOf(tx, volume, nodeId)));
   };
   const unseen = claimsIn(tx)
@@ -30,9 +43,7 @@ export function listCopies(tx: ReadTransaction, inventories: Inventories): Clust
 }
 
 function row(tx: ReadTransaction, nodeId: string, name: string, copy?: NodeVolume): ClusterVolume {
-  const claims = claimsIn(tx)
-    .ofVolume(name)
-    .filter((claim) => claim.nodeId === nodeId);
+  const claims = claimsOn(tx, name, nodeId);
   const slots = claims.filter((claim) => isCurrent(claim) && tx.findByName('service', claim.service)).map(slotName);
   const running = (copy?.users ?? []).map(({ name: container, task }) => container.replace(task && `.${task}`, ''));
   const state = stateOf(tx, nodeId, name, claims, copy);
@@ -60,13 +71,15 @@ function stateOf(
   const identity = copy?.identity;
   if (moveOf(tx, name, nodeId)) return 'moving';
   if (isStale(claimsIn(tx), name, nodeId)) {
-    const isUndecided = claims.some(({ state }) => state === State.LEFT || state === State.NEWER);
+    const hasUnseen = claimsIn(tx)
+      .ofVolume(name)
+      .some(({ userId }) => userId === unseenUser);
     const isLater =
       identity &&
       claims.every(
         ({ data, generation }) => data !== '' && (data !== identity.data || generation < identity.generation),
       );
-    return isUndecided || isLater ? 'left' : 'stale';
+    return claims.some(isUndecided) || hasUnseen || isLater ? 'left' : 'stale';
   }
   if (claims.length > 0)
     return identity?.successor && claims.every(({ need }) => need === Need.EXISTING) ? 'left' : 'current';

@@ -109,7 +109,7 @@ test('a forgotten slot that takes the copy of another service keeps track of its
   await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' }));
   assert.deepEqual(
     [swarm.ps(), await swarm.ls()],
-    ['n3 RUNNING', ['data n1 stale', 'data n2 left', 'data n3 current']],
+    ['n3 RUNNING', ['data n1 left', 'data n2 left', 'data n3 current']],
   );
 });
 
@@ -237,6 +237,7 @@ for (const stray of [[], [0]])
     await swarm.scale(1n);
     const move = (From: string) => swarm.finish(swarm.volumes.startMove({ Volume: 'data', Node: 'n2', From }, signal));
     assert.match(swarm.ps(), /^PENDING volume data on host-n2 is missing/);
+    assert.ok((await swarm.ls()).includes('data n1 left'), 'the only copy must not be called stale');
     await assert.rejects(move('n3'), /host-n2 has a volume data of its own, for db.1/);
     await swarm.assign('n1');
     assert.equal(swarm.ps(), 'n1 RUNNING');

@@ -18,6 +18,7 @@ import {
   State,
   slotName,
   unknownUser,
+  unseenUser,
 } from './claims.ts';
 
 interface Stray {
@@ -106,7 +107,7 @@ const findingsOf = decision<Stray, Finding[]>(
         },
         {
           ...forgotten,
-          userId: unknownUser,
+          userId: unseenUser,
           nodeId: successor.nodeId,
           hostname: successor.node,
           generation: successor.generation,

@@ -5,7 +5,7 @@
 import { isRetired } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
-import { isOnNode, newVolume, satisfiesPlacement } from '../../tasks.ts';
+import { isOnNode, isWanted, newVolume, satisfiesPlacement } from '../../tasks.ts';
 import { moveOf } from '../../volumes/claims.ts';
 import { unheardNodes } from '../../volumes/roll-call.ts';
 import type { TestCluster } from '../cluster.ts';
@@ -134,11 +134,14 @@ export class Causes {
       this.#missed.set(last, isAwaited ? 'followsAtOnce' : 'outOfReach');
     }
     const others = store.view((tx) => tx.list('task')).filter((each) => isOnNode(each) && writes(each));
+    // A task goes with one of its slot that is failing over.
+    const isTwin = (each: Task): boolean =>
+      homeOf(each) === homeOf(task) && isWanted(each) && this.#placements.get(keyOf(each))?.couldStay === false;
     return {
       writes: this.#all.length,
-      couldStay: volumesOf(task).every((name) =>
-        owed.some((last) => last.volume === name && this.#isAtHand(last, task)),
-      ),
+      couldStay:
+        !others.some(isTwin) &&
+        volumesOf(task).every((name) => owed.some((last) => last.volume === name && this.#isAtHand(last, task))),
       taken: others.flatMap((each) => (writes(task) && slotOf(each) !== slotOf(task) ? each.nodeId : [])),
     };
   }
