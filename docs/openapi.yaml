@@ -1660,6 +1660,11 @@ components:
               hostAnswers:
                 description: It is down, but its host answers.
                 type: boolean
+              clones:
+                description: The addresses of other hosts with its node ID.
+                type: array
+                items:
+                  type: string
               unfit:
                 description: Why it cannot start tasks, although it is ready.
                 type: object

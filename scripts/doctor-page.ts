@@ -24,7 +24,7 @@ const reports: Readonly<Record<CheckName, string>> = {
   leftovers: "Skein's objects in the kernel that belong to no container and no network",
   versions: 'nodes with different versions, and nodes with dockerd. Both are notes',
   nodes:
-    "a node that is down, is listed twice, or has no session; a manager that is unreachable or locked; no leader; an etcd that is down or near its quota; a closed TCP 2377; another machine with a node's IPv4 address",
+    "a node that is down, is listed twice, has a clone, or has no session; a manager that is unreachable or locked; no leader; an etcd that is down or near its quota; a closed TCP 2377; another machine with a node's IPv4 address",
   services:
     "a replica that has failed, cannot be placed, or has not started in two minutes plus its grace period and its health check's start period and interval; tasks that fail again and again, up to an hour apart; a task that was killed at its memory limit, for up to ten minutes; a paused update; a slot that has failed over to a new volume, or has got one while another node has a volume of that name; a slot with an outdated copy of its volume; a global service without a node; a scheduled job whose run has failed, is stuck, or is over a minute late, until a run completes",
   programs:

@@ -21,6 +21,7 @@ import { serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { spaceOf } from './disk-space.ts';
 import { dockerSocketPath, isLinked } from './docker-socket.ts';
+import { hostIdOf } from './host-id.ts';
 import { placeStore, readHang } from './keeper/index.ts';
 import { defaultSocketPath } from './listen.ts';
 import { hostNameservers } from './nameservers.ts';
@@ -120,6 +121,7 @@ export async function openSwarm(
     const executor = new ContainerExecutor({
       nodeId,
       hostname: hostname(),
+      hostId: hostIdOf(daemon.paths.execRoot, addresses.advertise.host),
       engineVersion: productVersion.version,
       engineLabels: () => labelsOf(daemon.live.current),
       morePlugins: () => [

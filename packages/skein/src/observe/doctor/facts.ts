@@ -356,6 +356,8 @@ export type ClusterFacts = {
     readonly drained?: boolean;
     /** It is down, but its host answers. */
     readonly hostAnswers?: boolean;
+    /** The addresses of other hosts with its node ID. */
+    readonly clones?: readonly string[];
     /** Why it cannot start tasks, although it is ready. */
     readonly unfit?: { readonly subject: string; readonly remedy: string };
     /** Whether the leader reaches it. Only for managers. */

@@ -95,6 +95,11 @@ test('nodes that are down, and managers that are unreachable or locked, fail', (
   assert.deepEqual(said(locked), ['fail', 'node2 is locked']);
 });
 
+test('a clone is named with both addresses', () => {
+  const cloned = withNode({ ready: true, address: '10.0.0.3', clones: ['10.0.0.4'] });
+  assert.deepEqual(said(cloned).slice(0, 2), ['fail', 'the host at 10.0.0.4 is a clone of node3 at 10.0.0.3']);
+});
+
 const running = { state: 'running', hasLeader: true, size: 10, used: 5, quota: 100, alarms: [] } as const;
 const active = { state: 'active', error: '', managers: [] };
 /** Both hosts are managers, and node1 asks. */

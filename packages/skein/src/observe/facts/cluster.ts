@@ -113,6 +113,7 @@ const nodeFacts = ({ id, description, status, role, spec, managerStatus }: Node)
   manager: role === NodeRole.MANAGER,
   ready: status?.state === NodeStatus_State.READY,
   drained: spec?.availability === NodeSpec_Availability.DRAIN,
+  ...(status?.clones.length && { clones: status.clones }),
   ...(status?.hostAnswers && { hostAnswers: true }),
   ...(status?.state === NodeStatus_State.READY &&
     status.unfit && { unfit: { subject: status.unfit.subject, remedy: status.unfit.remedy } }),

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { type Clock, delay, errorText, type Logger } from '../../base/index.ts';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
+import { CloneMark } from './clone-mark.ts';
 import { readHandover } from './handover.ts';
 import { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
 import { SessionLoop } from './session-loop.ts';
@@ -89,6 +90,7 @@ export class Agent {
       managers,
       route: (address) => this.#route(address),
       settings: this.#settings,
+      cloneMark: new CloneMark(options.stateDirectory, logger),
       worker: this.#worker,
       reporter,
       clock,

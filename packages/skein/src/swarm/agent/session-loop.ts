@@ -8,8 +8,10 @@ import {
   RepeatedMessages,
   SkeinError,
 } from '../../base/index.ts';
+import { clonedId, contestedId } from '../../base/swarmkit/clone.ts';
 import { type NodeDescription, NodeDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
+import type { CloneMark } from './clone-mark.ts';
 import type { KnownManagers } from './managers.ts';
 import { Session } from './session.ts';
 import type { SessionSettings } from './session-settings.ts';
@@ -53,6 +55,7 @@ export interface SessionLoopOptions {
   /** @returns the address at which this host reaches the manager with an advertised address. */
   readonly route: (address: string) => string;
   readonly settings: SessionSettings;
+  readonly cloneMark: CloneMark;
   readonly worker: Worker;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
@@ -128,7 +131,7 @@ export class SessionLoop {
         await this.#runSession(signal);
         if (this.isConnected) continue;
       } catch (error) {
-        this.#disconnected(identity.isExpired ? expired : errorText(error));
+        this.#disconnected(identity.isExpired ? expired : this.#heedRefusal(errorText(error)));
       }
       if (clock.elapsed() - began > stableMs) [failures, rounds] = [0, 0];
       failures++;
@@ -145,8 +148,20 @@ export class SessionLoop {
   async #resumeWithoutLeader(signal: AbortSignal): Promise<void> {
     for (let pauseMs = resumeAfterMs; ; pauseMs = checkPeriodMs) {
       await delay(this.#options.clock, pauseMs, signal).catch(() => {});
-      if (signal.aborted || this.#isRemoved || (await this.#options.settings.resume())) return;
+      if (signal.aborted || this.#isRemoved) return;
+      // A clone would announce the addresses of the other host.
+      const mayBeClone = this.#options.cloneMark.isSet || this.error.includes(contestedId);
+      if (!mayBeClone && (await this.#options.settings.resume())) return;
     }
+  }
+
+  /** Makes this host stand back if the leader calls it a clone. @returns the error with the remedy then. */
+  #heedRefusal(error: string): string {
+    const { cloneMark, worker } = this.#options;
+    if (!error.includes(clonedId)) return error;
+    cloneMark.set();
+    worker.stopAll();
+    return `${error}: ${cloneMark.remedy}`;
   }
 
   /** A manager may be away for hours, and is tried every few seconds. */
@@ -189,6 +204,7 @@ export class SessionLoop {
       credentials: identity.credentials,
       description,
       sessionId: this.#lastSessionId,
+      isClone: this.#options.cloneMark.isSet,
       worker,
       reporter,
       dataPath: this.#options.executor.dataPathProgress,

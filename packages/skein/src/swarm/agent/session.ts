@@ -1,6 +1,7 @@
 import { type Duration, durationMs } from '@bufbuild/protobuf/wkt';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { type Clock, delay, errorText, type Logger, SkeinError, type Timer, Wakeup } from '../../base/index.ts';
+import { clonedId } from '../../base/swarmkit/clone.ts';
 import {
   AssignmentsMessage_Type,
   Dispatcher,
@@ -53,6 +54,7 @@ export interface SessionOptions {
   readonly description: NodeDescription;
   /** ID of the last session, which the manager may continue. */
   readonly sessionId: string;
+  readonly isClone: boolean;
   readonly worker: Worker;
   readonly reporter: StatusReporter;
   readonly dataPath?: DataPathProgress | undefined;
@@ -188,8 +190,8 @@ export class Session {
     signal: AbortSignal,
     ending: AbortController,
   ): Promise<{ first: SessionMessage; messages: AsyncIterator<SessionMessage> }> {
-    const { description, sessionId, lateAttempts, clock } = this.#options;
-    const stream = this.#dispatcher.session({ description, sessionId }, { signal });
+    const { description, sessionId, isClone, lateAttempts, clock } = this.#options;
+    const stream = this.#dispatcher.session({ description, sessionId, isClone }, { signal });
     const messages = stream[Symbol.asyncIterator]();
     let timedOut = false;
     let timer: Timer | undefined;
@@ -210,6 +212,8 @@ export class Session {
     try {
       const first = await messages.next();
       if (first.done === true) throw new SkeinError('Unavailable', 'session closed by the manager');
+      // A leader of an earlier release accepts any host.
+      if (isClone) throw new SkeinError('FailedPrecondition', clonedId);
       this.#sessionId = first.value.sessionId;
       this.#patienceMs = millisecondsOf(first.value.patience);
       return { first: first.value, messages };

@@ -136,6 +136,12 @@ export class Worker implements Dependencies {
     await Promise.all(this.#removals.values());
   }
 
+  /** Shuts every task down, and keeps its container. */
+  stopAll(): void {
+    for (const manager of this.#managers.values())
+      manager.update({ ...manager.task, desiredState: TaskState.SHUTDOWN });
+  }
+
   /** A leader may have died before it stored a report. Reporting all tasks would keep the next one busy for seconds. */
   #reportIfMissed({ id, status: stored }: Task): void {
     const own = (this.#managers.get(id)?.task ?? this.#rejected.get(id) ?? this.#waiting.get(id))?.status;

@@ -60,6 +60,8 @@ const machineNames: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: '
 export interface ContainerExecutorOptions {
   readonly nodeId: string;
   readonly hostname: string;
+  /** Differs on a clone of this host. */
+  readonly hostId?: string;
   readonly engineVersion: string;
   /** Read whenever the node describes itself. */
   readonly engineLabels: () => Readonly<Record<string, string>>;
@@ -135,6 +137,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     const hostNetwork = this.#options.hostNetwork?.();
     return create(NodeDescriptionSchema, {
       ...this.#identity(),
+      hostId: this.#options.hostId ?? '',
       resources: {
         nanoCpus: BigInt(cpus().length) * 1_000_000_000n,
         memoryBytes: BigInt(totalmem()),

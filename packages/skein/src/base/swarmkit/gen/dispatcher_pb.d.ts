@@ -31,6 +31,13 @@ export declare type SessionRequest = Message<"docker.swarmkit.v1.SessionRequest"
    * @generated from field: string session_id = 2;
    */
   sessionId: string;
+
+  /**
+   * Skein's own, which swarmkit skips: a leader has found this host to be a clone. It only reports that it still exists.
+   *
+   * @generated from field: bool is_clone = 1000;
+   */
+  isClone: boolean;
 };
 
 /**

@@ -427,6 +427,13 @@ export declare type NodeDescription = Message<"docker.swarmkit.v1.NodeDescriptio
    * @generated from field: docker.swarmkit.v1.HostNetwork host_network = 1000;
    */
   hostNetwork?: HostNetwork | undefined;
+
+  /**
+   * Skein's own: differs between a host and a clone of it. Other hardware changes it too.
+   *
+   * @generated from field: string host_id = 1001;
+   */
+  hostId: string;
 };
 
 /**
@@ -515,6 +522,13 @@ export declare type NodeStatus = Message<"docker.swarmkit.v1.NodeStatus"> & {
    * @generated from field: double vacated_until_ms = 1002;
    */
   vacatedUntilMs: number;
+
+  /**
+   * Skein's own: the addresses of other hosts that have this node's certificate, and keep asking for its session.
+   *
+   * @generated from field: repeated string clones = 1003;
+   */
+  clones: string[];
 };
 
 /**

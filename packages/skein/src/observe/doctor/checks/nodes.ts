@@ -1,4 +1,5 @@
 /** Whether all nodes take part in the swarm, and the managers have a quorum. */
+import { cloneFile } from '../../../base/swarmkit/clone.ts';
 import type { ClusterFacts, HostFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { plural, type View } from '../view.ts';
@@ -24,6 +25,7 @@ export function checkNodes(view: View): Finding[] {
     ...checkEtcd(view),
     ...view.hosts.flatMap((host) => [...sharedAddresses(view, host), ...inactive(host)]),
     ...closedManagerPorts(view),
+    ...nodes.flatMap(clonesOf),
     ...nodes.flatMap((node) => missingNode(view, node, nodes)),
   ];
 }
@@ -89,6 +91,20 @@ function sharedAddresses(view: View, { node: { hostname, id }, rivals = [] }: Ho
       remedy: `remove ${address} from ${other ?? 'the other machine'}`,
     };
   });
+}
+
+/** A manager that leaves gives up its vote, which is also that of the original. */
+function clonesOf({ hostname, address, manager, clones = [] }: Node): Finding[] {
+  return clones.map((clone) => ({
+    check: 'nodes',
+    severity: 'fail',
+    subject: `the host at ${clone} is a clone of ${hostname} at ${address}`,
+    affects: `${clone} runs no tasks. Its volumes lack what ${hostname} writes`,
+    cause: 'both hosts have the same node ID, as after a copy of the disk',
+    remedy: manager
+      ? `shut ${clone} down: it has the keys and the vote of a manager`
+      : `on ${clone}, which keeps its volumes: docker swarm leave, and join again. If it should replace ${address} instead, shut that host down, and remove ${cloneFile} from the data root of ${clone}`,
+  }));
 }
 
 /** Reports each manager once. A manager whose daemon is away is reported as a missing node. */

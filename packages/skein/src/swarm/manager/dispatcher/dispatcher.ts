@@ -30,6 +30,7 @@ import { isAlive, isAttachment } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
 import { concernsTunnels, gossipAddress } from '../wireguard.ts';
 import { AssignmentSet } from './assignments.ts';
+import { Clones } from './clones.ts';
 import {
   assignmentBatchMs,
   attachmentDelayMs,
@@ -77,6 +78,7 @@ export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #sessions: SessionTable;
   readonly #statuses: NodeStatuses;
+  readonly #clones: Clones;
   readonly #batch: StatusBatch;
   readonly #policy: PolicyFeed;
   readonly #endedTasks: EndedTasks;
@@ -111,6 +113,7 @@ export class Dispatcher {
       this.#statuses.close();
       throw error;
     }
+    this.#clones = new Clones(options);
     this.#endedTasks = new EndedTasks(store, clock);
     this.#services = new ServiceListFeed(store, this.#endedTasks);
     this.#unwatch = store.watch((events) => this.#notice(events));
@@ -180,6 +183,7 @@ export class Dispatcher {
   close(): void {
     this.#hosts?.close();
     this.#downHosts?.close();
+    this.#clones.close();
     this.#unwatch();
     this.#stopping.abort();
     const nodeIds = this.#sessions.endAll();
@@ -217,6 +221,7 @@ export class Dispatcher {
     const { nodeId } = callerOf(values);
     if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
     const { dueMs, isPatient } = this.#sessions.heartbeat(nodeId, sessionId);
+    this.#clones.heard(nodeId);
     if (restarting) this.#statuses.restarting(nodeId);
     else if (!shutdown) this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
     if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
@@ -232,6 +237,8 @@ export class Dispatcher {
     const { nodeId, address: caller, isForwarded } = callerOf(context.values);
     const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
     if (node === undefined) throw new RpcError('Unknown', 'node not found');
+    const isConnected = [...this.#sessionStreams.of(nodeId)].length > 0;
+    this.#clones.admit(node, { request, address: caller, isConnected });
     // The manager's own node connects over loopback, so it gets the manager's address.
     const address = node.managerStatus?.addr ? hostOf(node.managerStatus.addr) : caller;
     // A forwarded call's connection is that of another manager.
