@@ -127,6 +127,30 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
     await sh('docker service rm safe');
   });
 
+  await context.test('tasks wait for a disk at `_data` or at a bind source, until it is back or given up', async () => {
+    const point = await sh("docker volume inspect -f '{{.Mountpoint}}' $(docker volume create own)", 'node2');
+    const [disk, bound] = [join(directory.path, 'disk'), join(directory.path, 'bound')];
+    const waitsFor = (what: string) =>
+      eventually(`the task waits for ${what}`, async () =>
+        (await sh('docker service ps --no-trunc own')).includes(`no longer mounted at ${what}.`),
+      );
+    await sh(`mkdir ${disk} ${bound}; mount --bind ${disk} ${point}; mount -t tmpfs tmpfs ${bound}`, 'node2');
+    const mounts = `--mount src=own,dst=/data --mount type=bind,src=${bound},dst=/host`;
+    await create('own', `--constraint node.hostname==node2 --restart-delay 0s ${mounts}`);
+    await nodeOf('own');
+    await sh("skein service exec own sh -c 'echo rows >/data/f'");
+    await sh(`umount -l ${point} ${bound}; docker kill $(docker ps -q -f name=own)`, 'node2');
+    await waitsFor(point);
+    await fails('skein volume export --node node2 -o own.tar own', /volume own is missing: mount its disk/);
+    await sh(`mount --bind ${disk} ${point}`, 'node2');
+    await waitsFor(bound);
+    await sh(`umount ${point}`, 'node2');
+    await sh('skein volume assign --empty own node2');
+    await nodeOf('own');
+    assert.deepEqual([await sh('skein service exec own ls /data'), readdirSync(disk)], ['', ['f']]);
+    await sh('docker service rm own');
+  });
+
   await context.test('Compose: services share a node, and named and anonymous volumes last', async () => {
     await sh(
       "docker create --name plain ubuntu true; docker commit -c 'VOLUME /image' plain anonymous; docker rm plain",
