@@ -23,7 +23,7 @@ export function layoutOf(dataRoot: string) {
     containerd: at('containerd'),
     containers: at('containers'),
     volumes: at('volumes'),
-    disks: at('disks'),
+    disks: at('disk-notes'),
     plugins: at('plugins'),
     standalone: at('local'),
     names: at('names.json'),

@@ -130,7 +130,7 @@ test('a volume that is removed loses its note, and a damaged note is not taken f
   mount('root/volumes/data/_data');
   await disks.note('data');
   await unmount(at('root/volumes/data/_data'));
-  for (const file of readdirSync(at('root/disks'))) writeFileSync(at(`root/disks/${file}`), '{');
+  for (const file of readdirSync(at('root/disk-notes'))) writeFileSync(at(`root/disk-notes/${file}`), '{');
   assert.match((await disks.missing('data')) ?? '', /is damaged/);
   await store.remove('data', { force: false });
   assert.equal(await disks.missing('data'), undefined);
