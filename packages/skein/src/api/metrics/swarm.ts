@@ -2,6 +2,7 @@
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { wordsOf } from '../convert/values.ts';
 import type { Engine } from '../types.ts';
+import { asCounted } from '../views/service-status.ts';
 import { gauge, gaugeBy, type Metric } from './exposition.ts';
 
 /** On a worker, all of the manager's metrics are 0, as in dockerd. */
@@ -10,7 +11,7 @@ export function swarmMetrics({ swarm }: Engine): Metric[] {
   const control = controlAvailable ? swarm.control() : undefined;
   const objects = control?.store.view((transaction) => ({
     nodes: transaction.list('node'),
-    tasks: transaction.list('task'),
+    tasks: transaction.list('task').map((task) => asCounted(task, transaction.get('node', task.nodeId))),
     services: transaction.list('service').length,
     networks: transaction.list('network').length,
     secrets: transaction.list('secret').length,

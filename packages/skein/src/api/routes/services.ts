@@ -20,7 +20,7 @@ import { empty, get, json, post, remove } from '../reply.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { networkViews } from '../views/network.ts';
 import { withDefaults } from '../views/service-defaults.ts';
-import { serviceStatus } from '../views/service-status.ts';
+import { asCounted, serviceStatus } from '../views/service-status.ts';
 
 const serviceFilters = ['id', 'name', 'label', 'mode', 'runtime'];
 
@@ -73,9 +73,11 @@ function listServices({ swarm }: Engine, call: Call) {
       .filter((each) => serviceMatches(each, filters))
       .map((each) => {
         const shown = service.encode(each);
-        return withStatus
-          ? { ...shown, ServiceStatus: serviceStatus(each, transaction.tasksByService(each.id)) }
-          : shown;
+        if (!withStatus) return shown;
+        const tasks = transaction
+          .tasksByService(each.id)
+          .map((task) => asCounted(task, transaction.get('node', task.nodeId)));
+        return { ...shown, ServiceStatus: serviceStatus(each, tasks) };
       }),
   );
   return json(list);
