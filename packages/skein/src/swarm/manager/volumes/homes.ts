@@ -73,7 +73,10 @@ export function homesOf(
       // Two tasks of a slot that fail over at once go to the same new copy.
       const twin = placed(volume).find((user) => isSlot(user, slot) && isFailingOver(tx, user, volume));
       if (twin) return { volume, nodeIds: [twin.nodeId], origin: 'own' as const };
-      return ownHome(tx, slot, volume) ?? (isPath(volume) ? ofPath : inherited)(tx, slot, volume, inventories, users());
+      // A path that the slot now only reads holds no data of its own.
+      const isRead = isPath(volume) && !dataOf(tx, slot).some((datum) => datum.volume === volume);
+      const own = isRead ? undefined : ownHome(tx, slot, volume);
+      return own ?? (isPath(volume) ? ofPath : inherited)(tx, slot, volume, inventories, users());
     }),
   ];
 }
