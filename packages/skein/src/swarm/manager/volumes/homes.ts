@@ -1,8 +1,9 @@
 /** Finds the nodes that have a slot's data. */
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { satisfiesPlacement } from '../tasks.ts';
+import { isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
 import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
@@ -177,6 +178,13 @@ function ofPath(
   const known = [...new Set(fellows.map(idOf))].filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (known.length > 0) return [{ volume, nodeIds: known, origin: 'known' }];
   const [filled, missing] = [nodesWhere('filled'), nodesWhere('missing')];
+  // The node of the slot's last task may be the only one with the files, and cannot tell while it is down.
+  const lost = tx
+    .tasksByService(slot.service.id)
+    .filter((task) => task.slot === slot.slot && isOnNode(task))
+    .flatMap(({ nodeId }) => (tx.get('node', nodeId)?.status?.state === NodeStatus_State.DOWN ? nodeId : []));
+  if (filled.length === 0 && missing.length > 0 && lost.length > 0)
+    return [{ volume, nodeIds: [...lost, ...nodesWhere('empty')], origin: 'found' }];
   if (filled.length === 0) return [];
   const present = tx.list('node').flatMap(({ id }) => (missing.includes(id) || filled.includes(id) ? [] : id));
   return [
