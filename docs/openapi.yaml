@@ -5348,6 +5348,8 @@ components:
       type: object
       required:
         - Groups
+        - Nodes
+        - Ties
         - Errors
         - Warnings
       properties:
@@ -5373,6 +5375,38 @@ components:
                 type: array
                 items:
                   type: string
+        Nodes:
+          description: The node that suits all services of a group, if one of them has yet to start there.
+          type: array
+          items:
+            type: object
+            required:
+              - Services
+              - NodeID
+            properties:
+              Services:
+                type: array
+                items:
+                  type: string
+              NodeID:
+                type: string
+        Ties:
+          description: The services that will not fail over.
+          type: array
+          items:
+            type: object
+            required:
+              - Service
+              - Note
+              - IsOfImage
+            properties:
+              Service:
+                type: string
+              Note:
+                type: string
+              IsOfImage:
+                description: Only volumes of its image keep it on its node. These are known once a task has run.
+                type: boolean
         Errors:
           type: array
           items:

@@ -41,11 +41,11 @@ export function serviceRoutes(engine: Engine): Route[] {
       rejectUnsupportedFields('service create', body);
       const spec = serviceSpec.decode(body, 'ServiceSpec');
       prepare(engine, control, spec, call);
+      ensureName(control, spec);
       const ofLogin = assignLogin(engine, call, spec);
       const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
       const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
       const ofImage = await engine.imagePins.pin(spec);
-      ensureName(control, spec);
       const ofLabels = serviceWarningLines(serviceSpec.encode(spec));
       const warnings = [...ofLabels, ...ofLogin, ...ofVolumes, ...ofNames, ...ofImage];
       return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);

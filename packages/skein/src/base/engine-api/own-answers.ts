@@ -50,6 +50,8 @@ const assignment: z.ZodType<VolumeAssignment> = node.extend({
 });
 const check: z.ZodType<VolumeCheck> = object({
   Groups: z.array(object({ Services: texts, Volumes: texts, Constraints: texts })),
+  Nodes: z.array(object({ Services: texts, NodeID: text })).default([]),
+  Ties: z.array(object({ Service: text, Note: text, IsOfImage: z.boolean() })).default([]),
   Errors: texts,
   Warnings: texts,
 });

@@ -105,6 +105,15 @@ export interface NodeDrain {
 export interface VolumeCheck {
   /** Services that need one node, with all their volumes and constraints. */
   Groups: { Services: string[]; Volumes: string[]; Constraints: string[] }[];
+  /** The node that suits all services of a group, if one of them has yet to start there. */
+  Nodes: { Services: string[]; NodeID: string }[];
+  /** The services that will not fail over. */
+  Ties: {
+    Service: string;
+    Note: string;
+    /** Only volumes of its image keep it on its node. These are known once a task has run. */
+    IsOfImage: boolean;
+  }[];
   Errors: string[];
   Warnings: string[];
 }

@@ -294,6 +294,11 @@ export const skeinLabels = {
   networkName: ofStack('skein.stack.name', 'a name', 'The name that the file asks for, if a swarm does not allow it', [
     'network',
   ]),
+  plannedNode: ofStack(
+    'skein.stack.node',
+    'a node ID',
+    'With `--compose`, for services that [share data](deployments.md#services-that-share-data): the node that their first tasks try first',
+  ),
   ranAgain: ofStack(
     'skein.stack.ran-again',
     '`true`',

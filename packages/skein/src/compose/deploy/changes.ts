@@ -4,6 +4,7 @@ import {
   dependsOnLabel,
   deploymentLabel,
   mayFinishLabel,
+  plannedNodeLabel,
   ranAgainLabel,
   servesEarlyLabel,
 } from '../../base/containers/compose-labels.ts';
@@ -11,9 +12,15 @@ import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../..
 
 /** A deployment sets these on the services that it writes for other reasons. */
 const ownLabels = new Set(
-  [containerNamesLabel, dependsOnLabel, deploymentLabel, mayFinishLabel, ranAgainLabel, servesEarlyLabel].map(
-    (label) => `Labels[${label}]`,
-  ),
+  [
+    containerNamesLabel,
+    dependsOnLabel,
+    deploymentLabel,
+    mayFinishLabel,
+    plannedNodeLabel,
+    ranAgainLabel,
+    servesEarlyLabel,
+  ].map((label) => `Labels[${label}]`),
 );
 
 export interface Change {

@@ -17,7 +17,7 @@ import { certainLabels, requirePortScopes } from './port-scopes.ts';
 import { describePlanned, type ImageOptions, type PlannedService, planServices, writePlanned } from './services.ts';
 import { remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
-import { withLastingData } from './volumes.ts';
+import { noteTies, withLastingData } from './volumes.ts';
 
 export interface DeployOptions extends ImageOptions, Waiting {
   /** Removes the services that the files do not define. */
@@ -39,7 +39,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
   const checksFirst = options.compose || target.isDryRun;
   if (checksFirst) await checkWithManager(target.client, withoutBuildSecrets(written), options);
-  const stack = options.compose ? await withLastingData(target, written) : written;
+  const stack = options.compose ? await withLastingData(target, written, options) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
   const [secrets, configs] = [
@@ -58,12 +58,14 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   if (options.prune) await prune(target, stack);
   if (target.isDryRun) {
     for (const line of plan.flatMap(describePlanned)) target.reporter.say(line);
+    if (options.compose) await noteTies(target, plan);
     return;
   }
   if (options.compose) await new OrderedDeployment(target, stack, plan, options).run();
   else await deployAtOnce(target, plan, options);
   await secrets.removeUnused();
   await configs.removeUnused();
+  if (options.compose) await noteTies(target, plan);
 }
 
 async function prune(target: Target, { name, services, inactive }: Stack): Promise<void> {

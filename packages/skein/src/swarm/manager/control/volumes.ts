@@ -11,10 +11,14 @@ import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { choose, hasDefault } from '../defaults.ts';
+import { checkVolumes } from '../deployment/check.ts';
+import { optionWarnings } from '../deployment/options.ts';
+import { serviceOf } from '../deployment/planned.ts';
+import { separateCopyWarning } from '../deployment/separate-copies.ts';
+import { mayGainTie, newTieNote } from '../deployment/ties.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
 import { assignCopy } from '../volumes/assignment.ts';
-import { checkVolumes } from '../volumes/check.ts';
 import {
   changeClaims,
   claimsIn,
@@ -40,7 +44,6 @@ import { describeVolume } from '../volumes/homes.ts';
 import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
-import { optionWarnings } from '../volumes/options.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
@@ -268,7 +271,7 @@ export class VolumeControl implements VolumeRequests {
     const mounts = specs.flatMap(({ task }) => mountsOf(task));
     const paths = mounts.map(({ source }) => source).filter(isPath);
     const { inventories } = await this.#ask(signal, { on: () => mounts.length > 0, paths });
-    return this.#store.view((tx) => checkVolumes(tx, specs, inventories));
+    return this.#store.view((tx) => checkVolumes(tx, specs, inventories, this.#now()));
   }
 
   async warnings(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]> {
@@ -278,15 +281,25 @@ export class VolumeControl implements VolumeRequests {
       ({ volumeOptions }) => Object.keys(volumeOptions?.driverConfig?.options ?? {}).length > 0,
     );
     // The request itself reports what is wrong with the spec.
-    const isOpen = ignoring(['InvalidArgument'], () => this.#store.view((tx) => openSlots(tx, spec).length > 0));
-    const { inventories } = await this.#ask(signal, { on: () => hasOptions || isOpen === true });
+    const ifValid = <T>(question: (tx: ReadTransaction) => T) =>
+      ignoring(['InvalidArgument'], () => this.#store.view(question));
+    const [service, earlier] = this.#store.view(
+      (tx) => [serviceOf(tx, spec), before && serviceOf(tx, before)] as const,
+    );
+    const isOpen = ifValid((tx) => openSlots(tx, spec).length > 0) === true;
+    const mayBeTied = ifValid((tx) => mayGainTie(tx, service, earlier)) === true;
+    const paths = mounts.map(({ source }) => source).filter(isPath);
+    const { inventories } = await this.#ask(signal, { on: () => hasOptions || isOpen || mayBeTied, paths });
+    const ofPlacement = ifValid((tx) => [
+      ...(isOpen ? placementWarnings(tx, spec, inventories, this.#now()) : []),
+      separateCopyWarning(tx, service, earlier) ?? [],
+      (mayBeTied && newTieNote(tx, service, earlier, inventories)) || [],
+    ]);
     return this.#store.view((tx) => {
       const order = orderWarning(tx, spec);
       return [
         ...(hasOptions ? optionWarnings(tx, spec, inventories) : []),
-        ...(ignoring(['InvalidArgument'], () =>
-          isOpen ? placementWarnings(tx, spec, inventories, this.#now()) : [],
-        ) ?? []),
+        ...(ofPlacement ?? []).flat(),
         ...(order && order !== orderWarning(tx, before) ? [order] : []),
       ];
     });

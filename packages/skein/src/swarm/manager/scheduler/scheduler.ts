@@ -11,6 +11,7 @@ import { expectedOfGlobal } from '../volumes/expected.ts';
 import type { Survey } from '../volumes/survey.ts';
 import { claimResources } from './generic-resources.ts';
 import { NodeLoad } from './node-load.ts';
+import { chooseAsPlanned } from './planned-node.ts';
 import { blockingPredecessor, displacedNode } from './predecessor.ts';
 import { DataPlacement, type Questions } from './with-data.ts';
 import { PluginPlacement } from './with-plugins.ts';
@@ -93,7 +94,7 @@ export class Scheduler implements LoopTask {
           ? loads.filter(({ node }) => node.id !== avoided)
           : loads;
       const plugins = new PluginPlacement(context, task, (volume) => this.#survey?.pluginOf(volume));
-      const withData = placement.choose(task, this.#questions(tx, task), undefined, plugins.barred);
+      const withData = chooseAsPlanned(tx, placement, task, this.#questions(tx, task), { barred: plugins.barred });
       const choice = withData ?? plugins.choose(candidates);
       if ('isAsking' in choice) {
         next.add(now + answerPollMs);

@@ -1,12 +1,22 @@
-import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction } from '../../store/index.ts';
+import type { ReadTransaction, TableName, Tables } from '../../store/index.ts';
 import { newTask, setStatus } from '../tasks.ts';
-import type { SlotSpec } from '../volumes/data.ts';
+import { type SlotSpec, serviceName } from '../volumes/data.ts';
 import { type Choice, chooseNode } from './choose.ts';
 import { type FilterContext, noBook } from './filters.ts';
 import { NodeLoad } from './node-load.ts';
+import { chooseAsPlanned } from './planned-node.ts';
 import { type DataChoice, DataPlacement, type Questions } from './with-data.ts';
+
+interface Assumptions {
+  /** In place of the stored ones. */
+  readonly nodes?: readonly Node[];
+  /** As if they were stored. The rules of volumes look a slot's service up by its name. */
+  readonly services?: readonly Service[];
+  /** Only for tasks that have networks. */
+  readonly book?: FilterContext['book'];
+}
 
 /** Tells where the scheduler would put tasks, and changes nothing. */
 export class Simulation {
@@ -15,8 +25,12 @@ export class Simulation {
   readonly #now: number;
   readonly #placement: DataPlacement;
 
-  /** @param book only for tasks that have networks. */
-  constructor(tx: ReadTransaction, now: number, nodes = tx.list('node'), book: FilterContext['book'] = noBook) {
+  constructor(
+    stored: ReadTransaction,
+    now: number,
+    { nodes = stored.list('node'), services, book = noBook }: Assumptions = {},
+  ) {
+    const tx = services ? withServices(stored, services) : stored;
     this.loads = nodes.map((node) => new NodeLoad(tx, node, () => now));
     this.#context = { tx, book };
     this.#now = now;
@@ -34,11 +48,23 @@ export class Simulation {
     return chooseNode(task, candidates, this.#context);
   }
 
-  /** Places the next task of a slot with its data. The service need not be in the store. */
+  /** Places the next task of a slot with its data. */
   place(slot: SlotSpec, questions: Questions | undefined, task = this.taskOf(slot)): DataChoice | undefined {
-    const choice = this.#placement.choose(task, questions, slot);
+    const choice = chooseAsPlanned(this.#context.tx, this.#placement, task, questions, { slot });
     if (choice && 'load' in choice) choice.load.put(task);
     return choice;
+  }
+
+  /** Frees the room of tasks that would stop. */
+  remove(tasks: readonly Task[]): void {
+    for (const load of this.loads) for (const { id } of tasks) load.remove(id);
+  }
+
+  /** @returns why the tasks do not fit on a node together, if they do not. */
+  refusal(tasks: readonly Task[], load: NodeLoad): string | undefined {
+    const reason = this.put(tasks, load);
+    for (const { id } of tasks) load.remove(id);
+    return reason;
   }
 
   /** Adds all tasks to a node, or none. @returns why they do not fit, if they do not. */
@@ -53,4 +79,20 @@ export class Simulation {
     }
     return undefined;
   }
+}
+
+function withServices(tx: ReadTransaction, services: readonly Service[]): ReadTransaction {
+  const find = <T extends TableName>(table: T, isIt: (service: Service) => boolean) =>
+    (table === 'service' ? services.find(isIt) : undefined) as Tables[T] | undefined;
+  return {
+    get: (table, id) => find(table, (service) => service.id === id) ?? tx.get(table, id),
+    findByName: (table, name) => find(table, (service) => serviceName(service) === name) ?? tx.findByName(table, name),
+    // Placement lists no services.
+    list: (table) => tx.list(table),
+    tasksByNode: (nodeId) => tx.tasksByNode(nodeId),
+    tasksByService: (serviceId) => tx.tasksByService(serviceId),
+    unassignedTasks: () => tx.unassignedTasks(),
+    onNetwork: (table, networkId) => tx.onNetwork(table, networkId),
+    networksInUse: (table) => tx.networksInUse(table),
+  };
 }

@@ -52,7 +52,7 @@ export function successorOf({ tx, service, old, now }: Omit<Question, 'book' | '
 export function forecast(question: Question, nodes: readonly Node[], isUsable: (node: Node) => boolean): Forecast {
   const { tx, book, service, old, planned, now } = question;
   const next = successorOf(question);
-  const simulation = new Simulation(tx, now, [...nodes], () => book);
+  const simulation = new Simulation(tx, now, { nodes: [...nodes], book: () => book });
   const coming = [...planned, ...tx.unassignedTasks().filter(isWanted)];
   for (const load of simulation.loads) {
     const { id } = load.node;

@@ -25,12 +25,12 @@ export class Swarm extends World {
     return result;
   }
 
-  /** @returns the command's warnings. */
+  /** @returns the command's warnings, without the note that the service will not fail over. */
   async deploy(spec: ServiceSpec): Promise<string> {
     const warnings = await this.finish(this.volumes.warnings(spec, undefined, signal));
     this.control.createService(spec);
     await this.pass(5);
-    return warnings.join('\n');
+    return warnings.filter((line) => !line.startsWith('Note: ')).join('\n');
   }
 
   id(name = 'db'): string {

@@ -1,12 +1,10 @@
 /** Warnings for the command that creates or changes a service: where its tasks will not get the data that the user may expect. */
-import { create } from '@bufbuild/protobuf';
-import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
+import { serviceOf, slotsOf } from '../deployment/planned.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { newVolume } from '../tasks.ts';
-import { slotsOf } from './check.ts';
 import { Kind, Role, slotName } from './claims.ts';
 import type { Inventories } from './copies.ts';
 import { dataOf, isMovable, policyOf, type SlotSpec, serviceName } from './data.ts';
@@ -15,13 +13,10 @@ import { describeVolume, ownHome } from './homes.ts';
 /** Further slots have little new to say. */
 const maximumWarnings = 3;
 
-const serviceOf = (tx: ReadTransaction, spec: ServiceSpec): Service =>
-  create(ServiceSchema, { id: tx.findByName('service', spec.annotations?.name ?? '')?.id ?? 'new', spec });
-
 /** @returns the slots whose volumes depend on what the nodes have. */
 export function openSlots(tx: ReadTransaction, spec: ServiceSpec): SlotSpec[] {
   const service = serviceOf(tx, spec);
-  return (isMovable(service) ? slotsOf(service, spec.task) : []).filter((slot) =>
+  return (isMovable(service) ? slotsOf(service) : []).filter((slot) =>
     dataOf(tx, slot).some(
       ({ volume, kind, role }) => kind === Kind.LOCAL && (role !== Role.WRITER || !ownHome(tx, slot, volume)),
     ),
@@ -34,12 +29,15 @@ export function placementWarnings(
   inventories: Inventories,
   now: number,
 ): string[] {
-  const simulation = new Simulation(tx, now);
+  const [service, slots] = [serviceOf(tx, spec), openSlots(tx, spec)];
+  const simulation = new Simulation(tx, now, { services: [service] });
+  // A task does not have to wait for the room of its predecessor.
+  simulation.remove(tx.tasksByService(service.id).filter((task) => slots.some(({ slot }) => slot === task.slot)));
   const ask = (nodeId: string) => {
     const inventory = inventories.get(nodeId);
     return inventory ? { inventory } : { error: 'it does not answer' };
   };
-  const warnings = openSlots(tx, spec).flatMap((slot) => {
+  const warnings = slots.flatMap((slot) => {
     const name = slotName({ service: serviceName(slot.service), slot: slot.slot });
     const choice = simulation.place(slot, { ask, hasHeardAll: () => true });
     if (!choice || 'isAsking' in choice) return [];

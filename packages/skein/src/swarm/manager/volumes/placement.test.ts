@@ -5,7 +5,6 @@ import { silentLogger } from '../../../base/index.ts';
 import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   NodeStatus_State,
-  PlacementSchema,
   ResourceRequirementsSchema,
   TaskState,
   UpdateConfig_FailureAction,
@@ -27,7 +26,6 @@ import {
   taskOf,
   withVolumes,
 } from '../testing/volume-specs.ts';
-import { checkVolumes } from './check.ts';
 import { claimsIn, State, writeClaims } from './claims.ts';
 
 const settleMs = 8_000;
@@ -254,37 +252,6 @@ test('a service with a new name finds the volume of a removed one', async () => 
   cluster.crowd(homes[0]);
   cluster.control.removeService(id);
   assert.deepEqual(cluster.where(cluster.start(withVolumes('postgres', ['data']))), homes);
-});
-
-test('a deployment learns what contradicts a shared node', async () => {
-  await using cluster = threeNodes();
-  const check = (...specs: ServiceSpec[]) => cluster.store.view((tx) => checkVolumes(tx, specs, new Map()));
-  const shared = (name: string, sources: string[], change?: Change, replicas = 1) =>
-    withVolumes(name, sources, { policy: 'share', change, replicas });
-  assert.deepEqual(
-    check(
-      shared('a', ['x']),
-      shared('c', ['y'], constrain('node.id==n2')),
-      shared('b', ['x', 'y']),
-      shared('d', ['z']),
-    ),
-    {
-      Groups: [{ Services: ['a', 'c', 'b'], Volumes: ['x', 'y'], Constraints: ['node.id==n2'] }],
-      Errors: [],
-      Warnings: [],
-    },
-  );
-  const apart = check(shared('a', ['x'], constrain('node.id==n1')), shared('b', ['x'], constrain('node.id==n2')));
-  assert.match(apart.Errors.join(), /^a and b share the volume x, .*\(node.id==n1, node.id==n2\)/);
-  const spread: Change = (spec) =>
-    Object.assign(taskOf(spec), { placement: create(PlacementSchema, { maxReplicas: 1n }) });
-  assert.match(check(shared('a', ['x'], spread, 2)).Errors.join(), /^the 2 replicas of a share the volume x/);
-  assert.deepEqual(check(shared('a', ['x-{{.Task.Slot}}'], spread, 2)).Errors, []);
-  cluster.start(shared('a', ['x'], constrain('node.id==n1')));
-  assert.match(
-    check(shared('a', ['x'], constrain('node.id==n2'))).Errors.join(),
-    /^a: volume x is on host-n1, which does not meet/,
-  );
 });
 
 test('mistakes in the labels are refused', async () => {

@@ -1,0 +1,63 @@
+/** Finds the services of a deployment that share data, directly or through each other. */
+import { isSystemPath } from '../../../base/host/system-path.ts';
+import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
+import { Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
+import { isPath } from '../volumes/claims.ts';
+import type { Inventories } from '../volumes/copies.ts';
+import { dataOf, mountsOf, serviceName } from '../volumes/data.ts';
+import { slotsOf } from './planned.ts';
+
+export interface Sharing {
+  readonly services: Service[];
+  /** Names of volumes, and paths. */
+  readonly volumes: Set<string>;
+}
+
+export const namesOf = ({ services }: Sharing): string => services.map(serviceName).join(' and ');
+
+export function sharingOf(services: readonly Service[], volumesOf: (service: Service) => string[]): Sharing[] {
+  let groups: Sharing[] = [];
+  for (const service of services) {
+    const volumes = new Set(volumesOf(service));
+    const joined = groups.filter((group) => !group.volumes.isDisjointFrom(volumes));
+    const merged = {
+      services: [...joined.flatMap((group) => group.services), service],
+      volumes: joined.reduce((all, group) => all.union(group.volumes), volumes),
+    };
+    groups = [...groups.filter((group) => !joined.includes(group)), merged];
+  }
+  return groups;
+}
+
+/** @returns the volumes that all slots of the service have in common. */
+export function sharedVolumes(tx: ReadTransaction, service: Service): string[] {
+  const [first = [], second = []] = [1n, 2n].map((slot) =>
+    dataOf(tx, { service, slot, spec: service.spec?.task }).flatMap(({ volume }) => (isPath(volume) ? [] : volume)),
+  );
+  return first.filter((volume) => second.includes(volume));
+}
+
+/** @returns for a service, the directories of the host that it has in common with another task, of which one writes. */
+export function sharedPaths(services: readonly Service[], inventories: Inventories): (service: Service) => string[] {
+  const binds = services.flatMap((service) =>
+    mountsOf(service.spec?.task)
+      .filter(({ type, source }) => type === Mount_Type.BIND && !isSystemPath(source) && !source.includes('{{'))
+      .filter(({ source }) => !isOnSharedStorage(inventories, source))
+      .map(({ source, readOnly }) => ({ service, source, readOnly })),
+  );
+  const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(outer.replace(/\/?$/, '/'));
+  const written = binds
+    .filter(({ readOnly }) => !readOnly)
+    .map(({ source }) => {
+      const users = new Set(
+        binds.flatMap((bind) => (contains(source, bind.source) || contains(bind.source, source) ? bind.service : [])),
+      );
+      const isShared = users.size > 1 || [...users].some((service) => slotsOf(service).length > 1);
+      return { source, users, isShared };
+    });
+  return (service) => written.flatMap(({ source, users, isShared }) => (isShared && users.has(service) ? source : []));
+}
+
+export const isOnSharedStorage = (inventories: Inventories, path: string): boolean =>
+  inventories.values().some(({ paths }) => paths?.[path] === 'shared');
