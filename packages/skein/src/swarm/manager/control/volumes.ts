@@ -38,13 +38,14 @@ import {
 } from '../volumes/claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
 import { mountsOf, userOf } from '../volumes/data.ts';
-import { openSlots, orderWarning, placementWarnings } from '../volumes/forecast.ts';
+import { openSlots, placementWarnings } from '../volumes/forecast.ts';
 import { type Group, groupOf, tasksUsing } from '../volumes/groups.ts';
 import { describeVolume } from '../volumes/homes.ts';
 import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
+import { orderWarning } from '../volumes/writer-warnings.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 

@@ -1,14 +1,13 @@
 /** Warnings for the command that creates or changes a service: where its tasks will not get the data that the user may expect. */
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
-import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { serviceOf, slotsOf } from '../deployment/planned.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { newVolume } from '../tasks.ts';
 import { Kind, Role, slotName } from './claims.ts';
 import type { Inventories } from './copies.ts';
-import { dataOf, isMovable, policyOf, type SlotSpec, serviceName } from './data.ts';
-import { describeVolume, ownHome } from './homes.ts';
+import { dataOf, isMovable, type SlotSpec, serviceName } from './data.ts';
+import { ownHome } from './homes.ts';
 
 /** Further slots have little new to say. */
 const maximumWarnings = 3;
@@ -48,18 +47,4 @@ export function placementWarnings(
       : [];
   });
   return warnings.slice(0, maximumWarnings);
-}
-
-export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined): string | undefined {
-  const startsFirst = [spec?.update, spec?.rollback].some(
-    (each) => each?.order === UpdateConfig_UpdateOrder.START_FIRST,
-  );
-  if (!spec || !startsFirst || spec.mode.case !== 'replicated') return undefined;
-  const service = serviceOf(tx, spec);
-  const written = dataOf(tx, { service, slot: 1n, spec: spec.task }).find(({ role }) => role === Role.WRITER);
-  if (!written) return undefined;
-  const what = describeVolume(written.volume);
-  return policyOf(tx, service) === 'wait'
-    ? `WARNING: despite start-first, the old task of ${serviceName(service)} stops first, because ${what} has one writer: to let both write, add the label skein.volumes=share`
-    : `WARNING: with start-first, two tasks of ${serviceName(service)} write to ${what} at once: for a database, use stop-first`;
 }
