@@ -1631,6 +1631,28 @@ components:
                 enum:
                   - beside
                   - newer
+        undeclaredWriters:
+          description: Running slots that write to the same data, although no file or label allows that.
+          type: array
+          items:
+            type: object
+            required:
+              - service
+              - slots
+              - where
+              - remedy
+            properties:
+              service:
+                type: string
+              slots:
+                type: array
+                items:
+                  type: string
+              where:
+                description: Such as `volume data on node1`.
+                type: string
+              remedy:
+                type: string
         autolock:
           description: Managers are locked after a restart.
           type: boolean

@@ -31,7 +31,7 @@ export async function deadMount(cluster: Cluster): Promise<void> {
   const worker = (words: string) => cluster.mustAsync('node2', `docker ${words}`);
   const create = (name: string, flags: string) =>
     manager(
-      `service create -dq --no-resolve-image --stop-signal KILL --constraint node.hostname==node2 --name ${name} ${flags} ubuntu sleep infinity`,
+      `service create -dq --no-resolve-image --stop-signal KILL --constraint node.hostname==node2 --label skein.volumes=share --name ${name} ${flags} ubuntu sleep infinity`,
     );
   const tasks = async (names: string): Promise<string[]> =>
     (await manager(`service ps --no-trunc --format {{.CurrentState}}|{{.Error}} ${names}`)).trim().split('\n');

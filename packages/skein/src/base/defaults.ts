@@ -106,6 +106,14 @@ const table = [
       'A host that shuts down first moves its tasks without data, and a rebalancing moves one task at a time and no single replica that you do not name',
     risk: 'A shutdown takes up to 30 s longer, and a rebalancing takes longer, too',
   },
+  {
+    name: 'one-writer',
+    release: '0.5.0',
+    scope: 'swarm',
+    change:
+      'With wait, a bind mount and a volume with driver options have one writer on each node, as other volumes do',
+    risk: 'A further replica or service that would write to such a directory goes to another node, or waits',
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

@@ -110,7 +110,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
   const earlier = call.headers['x-registry-auth'] ? undefined : specWithLogin(call, current);
   const warnings =
     rollback === 'previous'
-      ? []
+      ? await control.volumes.warnings(current.previousSpec ?? spec, current.spec, call.signal)
       : [
           ...serviceWarningLines(serviceSpec.encode(spec)),
           ...assignLogin(engine, call, spec, earlier),

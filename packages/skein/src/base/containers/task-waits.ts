@@ -16,3 +16,10 @@ const stepWait = /^(preparing|starting): (.*)/s;
 
 export const withoutStepWait = (message: string): string => message.replace(stepWait, '$1');
 export const stepWaitIn = (message: string): string | undefined => stepWait.exec(message)?.[2];
+
+/** Follows the name of the slot whose data a pending task must not write to. */
+export const secondWriter = ', and a second writer could destroy it';
+
+/** @returns the service whose slot keeps a pending task from its data, if that is the task's error. */
+export const rivalWriterIn = (error: string): string | undefined =>
+  new RegExp(` belongs to (\\S+)\\.\\d+${secondWriter}`).exec(error)?.[1];

@@ -6,3 +6,4 @@ export { allLabels, listItems, skeinLabels } from './table.ts';
 export type { Holder, Label, Labels } from './types.ts';
 export { defaultWaitMs, parseWait } from './wait.ts';
 export { labelWarnings, serviceWarningLines, warningLines } from './warnings.ts';
+export { type Declaration, declarationIn, declare } from './writers.ts';

@@ -315,6 +315,11 @@ export const skeinLabels = {
     'On [later versions](deployments.md#secrets-and-configs): the name of the first version',
     ['secret', 'config'],
   ),
+  writers: ofStack(
+    'skein.stack.writers',
+    '`revision=N replicas=N services=A,B`',
+    'On services with a writable mount: [the writers that the file declares](../guides/services.md#one-writer). `share=implied` means that `--compose` has set `skein.volumes`',
+  ),
 
   slot: internal('skein.slot', ['volume'], "The volume stands for a slot's anonymous one", '`SERVICE_ID.SLOT`'),
   slotTarget: internal(

@@ -18,11 +18,9 @@ import { describePlanned, type ImageOptions, type PlannedService, planServices, 
 import { remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
 import { noteTies, withLastingData } from './volumes.ts';
+import { type WriterOptions, withDeclaredWriters } from './writers.ts';
 
-export interface DeployOptions extends ImageOptions, Waiting {
-  /** Removes the services that the files do not define. */
-  readonly prune: boolean;
-}
+export interface DeployOptions extends ImageOptions, Waiting, WriterOptions {}
 
 /** Brings the swarm to the state that the stack describes. @throws CommandError in docker's words. */
 export async function deployStack(target: Target, written: Stack, options: DeployOptions): Promise<void> {
@@ -39,7 +37,8 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
   const checksFirst = options.compose || target.isDryRun;
   if (checksFirst) await checkWithManager(target.client, withoutBuildSecrets(written), options);
-  const stack = options.compose ? await withLastingData(target, written, options) : written;
+  const declared = await withDeclaredWriters(target, written, options);
+  const stack = options.compose ? await withLastingData(target, declared, options) : declared;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
   const [secrets, configs] = [
@@ -75,7 +74,7 @@ async function prune(target: Target, { name, services, inactive }: Stack): Promi
 }
 
 async function deployAtOnce(target: Target, plan: readonly PlannedService[], waiting: Waiting): Promise<void> {
-  const failures = waiting.detach ? undefined : await Failures.watch(target, waiting, longPatienceMs);
+  const failures = waiting.detach ? undefined : await Failures.watch(target, waiting, longPatienceMs, plan);
   const ids: string[] = [];
   for (const service of plan) ids.push(await writePlanned(target, service));
   await failures?.waitForAll(ids);

@@ -68,7 +68,9 @@ export class OrderedDeployment {
   async #run(): Promise<void> {
     const { detach } = this.#options;
     const waits = !detach || this.#waiting.some(({ key }) => this.#dependencies(key).length > 0);
-    const failures = waits ? await Failures.watch(this.#target, this.#options, shortPatienceMs) : undefined;
+    const failures = waits
+      ? await Failures.watch(this.#target, this.#options, shortPatienceMs, this.#waiting)
+      : undefined;
     for (;;) {
       for (const service of this.#waiting.filter(({ key }) => this.#mayBegin(key))) await this.#write(service);
       if (!failures || (detach && this.#waiting.length === 0)) return;

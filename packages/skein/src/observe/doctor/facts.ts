@@ -345,6 +345,14 @@ export type ClusterFacts = {
     readonly other: string;
     readonly why: 'newer' | 'beside';
   }[];
+  /** Running slots that write to the same data, although no file or label allows that. */
+  readonly undeclaredWriters?: readonly {
+    readonly service: string;
+    readonly slots: readonly string[];
+    /** Such as `volume data on node1`. */
+    readonly where: string;
+    readonly remedy: string;
+  }[];
   /** Managers are locked after a restart. */
   readonly autolock?: boolean;
   readonly nodes: readonly {

@@ -13,7 +13,7 @@ import {
 } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
 import { bySearchOrder, type NetworkRank } from '../../net/sandbox/index.ts';
-import { namesOfService } from '../../swarm/manager/index.ts';
+import { namesOfService, undeclaredWriters } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
 import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';
@@ -66,6 +66,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       autolock: tx.list('cluster').some(({ spec }) => spec?.encryptionConfig?.autoLockManagers),
       leftVolumes: leftVolumes(tx),
       doubtfulVolumes: doubtfulVolumes(tx),
+      undeclaredWriters: undeclaredWriters(tx),
       nodes: nodes.map(nodeFacts),
       services: services.map(({ id, spec, endpoint }) => ({
         id,

@@ -1,8 +1,12 @@
-/** Whether a slot runs without the data that it had, or that its user may expect. */
+/** Whether a slot runs without the data that it had, or that its user may expect, or beside another writer. */
 import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
-export const checkVolumes = (view: View): Finding[] => [...leftVolumes(view), ...doubtfulVolumes(view)];
+export const checkVolumes = (view: View): Finding[] => [
+  ...leftVolumes(view),
+  ...doubtfulVolumes(view),
+  ...undeclaredWriters(view),
+];
 
 function leftVolumes(view: View): Finding[] {
   return (view.snapshot.cluster?.leftVolumes ?? [])
@@ -40,4 +44,17 @@ function doubtfulVolumes(view: View): Finding[] {
             remedy: `use that copy: ${assign} ${other}; or keep both: ${assign} ${node}`,
           };
     });
+}
+
+function undeclaredWriters(view: View): Finding[] {
+  return (view.snapshot.cluster?.undeclaredWriters ?? [])
+    .filter(({ service }) => !view.skips(service, 'services'))
+    .map(({ slots, where, remedy }) => ({
+      check: 'services',
+      severity: 'warn',
+      subject: `${slots.join(' and ')} both write to ${where}`,
+      affects: 'the files there: two writers destroy a database',
+      cause: 'Skein has no record of a stack file that declares both, and their labels do not ask to share',
+      remedy,
+    }));
 }

@@ -45,7 +45,7 @@ import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
-import { orderWarning } from '../volumes/writer-warnings.ts';
+import { addedWriters, orderWarning, writerWarning } from '../volumes/writer-warnings.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 
@@ -289,8 +289,9 @@ export class VolumeControl implements VolumeRequests {
     );
     const isOpen = ifValid((tx) => openSlots(tx, spec).length > 0) === true;
     const mayBeTied = ifValid((tx) => mayGainTie(tx, service, earlier)) === true;
+    const addsWriter = ifValid((tx) => addedWriters(tx, spec).length > 0) === true;
     const paths = mounts.map(({ source }) => source).filter(isPath);
-    const { inventories } = await this.#ask(signal, { on: () => hasOptions || isOpen || mayBeTied, paths });
+    const { inventories } = await this.#ask(signal, { on: () => hasOptions || isOpen || mayBeTied || addsWriter, paths });
     const ofPlacement = ifValid((tx) => [
       ...(isOpen ? placementWarnings(tx, spec, inventories, this.#now()) : []),
       separateCopyWarning(tx, service, earlier) ?? [],
@@ -298,11 +299,14 @@ export class VolumeControl implements VolumeRequests {
     ]);
     return this.#store.view((tx) => {
       const order = orderWarning(tx, spec);
-      return [
+      const ofWriter = ignoring(['InvalidArgument'], () => writerWarning(tx, spec, inventories, this.#now()));
+      const lines = [
+        ...(ofWriter ? [ofWriter] : []),
         ...(hasOptions ? optionWarnings(tx, spec, inventories) : []),
         ...(ofPlacement ?? []).flat(),
         ...(order && order !== orderWarning(tx, before) ? [order] : []),
       ];
+      return [...new Set(lines)];
     });
   }
 

@@ -84,3 +84,17 @@ function failuresOn(load: NodeLoad, { serviceId }: Task): number {
 }
 
 const moreFirst = (a: bigint, b: bigint): number => Number(a < b) - Number(a > b);
+
+/** @param barred why the task cannot go to a node, by node. That is the reason if only such a node could take it. */
+export function chooseExcept(
+  task: Task,
+  candidates: readonly NodeLoad[],
+  barred: ReadonlyMap<string, string>,
+  context: FilterContext,
+): Choice {
+  const open = barred.size === 0 ? candidates : candidates.filter(({ node }) => !barred.has(node.id));
+  const choice = chooseNode(task, open, context);
+  if ('load' in choice || open === candidates) return choice;
+  const refused = chooseNode(task, candidates, context);
+  return 'load' in refused ? { reason: barred.get(refused.load.node.id) ?? choice.reason } : refused;
+}

@@ -10,6 +10,7 @@ import { mountedBy, slotSpecOf } from '../volumes/data.ts';
 import { expectedOfGlobal } from '../volumes/expected.ts';
 import type { Survey } from '../volumes/survey.ts';
 import { claimResources } from './generic-resources.ts';
+import { awaitLastWriter } from './last-writer.ts';
 import { NodeLoad } from './node-load.ts';
 import { chooseAsPlanned } from './planned-node.ts';
 import { blockingPredecessor, displacedNode } from './predecessor.ts';
@@ -111,7 +112,7 @@ export class Scheduler implements LoopTask {
       }
       if (withData && 'predecessor' in withData && withData.predecessor)
         setDesiredState(tx, withData.predecessor.id, TaskState.SHUTDOWN);
-      const handover = plugins.handOver(tx);
+      const handover = plugins.handOver(tx) ?? awaitLastWriter(tx, task, choice.load.node.id);
       if (handover !== undefined) {
         explainWait(tx, task, now, handover);
         continue;

@@ -3,7 +3,8 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, TableName, Tables } from '../../store/index.ts';
 import { newTask, setStatus } from '../tasks.ts';
 import { type SlotSpec, serviceName } from '../volumes/data.ts';
-import { type Choice, chooseNode } from './choose.ts';
+import { barredByWriters } from '../volumes/writers.ts';
+import { type Choice, chooseExcept, chooseNode } from './choose.ts';
 import { type FilterContext, noBook } from './filters.ts';
 import { NodeLoad } from './node-load.ts';
 import { chooseAsPlanned } from './planned-node.ts';
@@ -49,8 +50,13 @@ export class Simulation {
   }
 
   /** Places the next task of a slot with its data. */
-  place(slot: SlotSpec, questions: Questions | undefined, task = this.taskOf(slot)): DataChoice | undefined {
-    const choice = chooseAsPlanned(this.#context.tx, this.#placement, task, questions, { slot });
+  place(
+    slot: SlotSpec,
+    questions: Questions | undefined,
+    task = this.taskOf(slot),
+    barred = barredByWriters(this.#context.tx, slot),
+  ): DataChoice | undefined {
+    const choice = chooseAsPlanned(this.#context.tx, this.#placement, task, questions, { slot, barred });
     if (choice && 'load' in choice) choice.load.put(task);
     return choice;
   }
@@ -65,6 +71,13 @@ export class Simulation {
     const reason = this.put(tasks, load);
     for (const { id } of tasks) load.remove(id);
     return reason;
+  }
+
+  /** Places a task that no data ties to a node. @param barred why it cannot go to a node, by node. */
+  placeExcept(task: Task, barred: ReadonlyMap<string, string>): Choice {
+    const choice = chooseExcept(task, this.loads, barred, this.#context);
+    if ('load' in choice) choice.load.put(task);
+    return choice;
   }
 
   /** Adds all tasks to a node, or none. @returns why they do not fit, if they do not. */

@@ -11,27 +11,36 @@ import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { failoverLabel, isWrittenOff } from '../failover.ts';
 import { isOnNode, isOutdated, isWanted, setDesiredState } from '../tasks.ts';
 import { Need, nodeName, Role } from '../volumes/claims.ts';
-import { mountsOf, policyOf } from '../volumes/data.ts';
+import { mountsOf, policyOf, slotSpecOf } from '../volumes/data.ts';
 import { type PluginVolume, pluginVolumesOf } from '../volumes/plugins.ts';
-import { mayWriteTogether } from '../volumes/users.ts';
-import { type Choice, chooseNode } from './choose.ts';
+import {
+  barredByWriters,
+  type Conflict,
+  conflictOn,
+  explainConflict,
+  holds,
+  isGuarded,
+  writerOf,
+} from '../volumes/writers.ts';
+import { type Choice, chooseExcept } from './choose.ts';
 import type { FilterContext } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';
 
-/** For one task. Without such volumes, it changes nothing. */
+/** For one task. */
 export class PluginPlacement {
-  /** Why the task cannot go to a node, by node. */
-  readonly barred = new Map<string, string>();
+  /** Why the task cannot go to a node, by node. It includes the nodes on which its other data has a writer. */
+  readonly barred: Map<string, string>;
   readonly #context: FilterContext;
   readonly #task: Task;
   readonly #volumes: readonly PluginVolume[];
   /** Tasks that have to end first. */
-  readonly #writers: { readonly other: Task; readonly volume: string }[] = [];
+  readonly #writers: { readonly other: Task; readonly volume: string; readonly conflict?: Conflict }[] = [];
 
   constructor(context: FilterContext, task: Task, found: (volume: string) => string | undefined) {
     const { tx } = context;
     this.#context = context;
     this.#task = task;
+    this.barred = barredByWriters(tx, slotSpecOf(tx, task));
     this.#volumes = pluginVolumesOf(tx, task, found);
     for (const own of this.#volumes) {
       for (const { id, description } of own.isNamed ? [] : tx.list('node'))
@@ -52,20 +61,24 @@ export class PluginPlacement {
     if (isSameSlot && own.role !== Role.READER) return void this.#writers.push({ other, volume });
     const [mine, theirs = mine] = [this.#task, other].map(({ serviceId }) => tx.get('service', serviceId));
     if (own.scope === 'local' || !mine || !theirs) return;
-    if ([mine, theirs].every((service) => policyOf(tx, service) === 'follow')) return;
-    const mayJoin = isWanted(other) && mayWriteTogether(tx, mine, theirs);
-    if (own.role === Role.WRITER && role === Role.WRITER && !mayJoin) return void this.#writers.push({ other, volume });
+    const slot = { service: mine, slot: this.#task.slot };
+    const bothWrite = own.role === Role.WRITER && role === Role.WRITER;
+    // A writer that the file has declared once keeps its volume through restarts.
+    const isKept = writerOf(slot).declaration && holds(tx, slot, { volume, reach: 'plugin' });
+    const conflict = bothWrite && !isKept && conflictOn(tx, slot, { service: theirs, slot: other.slot });
+    if (conflict) return void this.#writers.push({ other, volume, conflict });
+    const isSpread = [mine, theirs].every((service) => policyOf(tx, service) === 'follow');
+    const isLeaving = bothWrite && !isWanted(other);
+    if (isLeaving && (!isSpread || isGuarded(tx, mine, { reach: 'plugin' })))
+      return void this.#writers.push({ other, volume });
+    if (isSpread) return;
     const why = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow`;
-    for (const { id } of tx.list('node')) if (id !== other.nodeId) this.barred.set(id, why);
+    for (const { id } of tx.list('node')) if (id !== other.nodeId && !this.barred.has(id)) this.barred.set(id, why);
   }
 
   /** For a task that has no other data. */
   choose(candidates: readonly NodeLoad[]): Choice {
-    const open = this.barred.size === 0 ? candidates : candidates.filter(({ node }) => !this.barred.has(node.id));
-    const choice = chooseNode(this.#task, open, this.#context);
-    if ('load' in choice || open === candidates) return choice;
-    const refused = chooseNode(this.#task, candidates, this.#context);
-    return 'load' in refused ? { reason: this.barred.get(refused.load.node.id) ?? choice.reason } : refused;
+    return chooseExcept(this.#task, candidates, this.barred, this.#context);
   }
 
   /** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
@@ -77,8 +90,7 @@ export class PluginPlacement {
     const [first = rival] = rival ? [] : this.#writers;
     if (!first) return undefined;
     const [writer, node] = [nameOf(first.other), nodeName(tx, first.other.nodeId)];
-    if (rival)
-      return `volume ${rival.volume} belongs to ${writer}, and a second writer could destroy it: use another name, or give their services the label ${volumesLabel}=share or follow`;
+    if (rival?.conflict) return explainConflict(`volume ${rival.volume}`, rival.conflict);
     for (const { other } of this.#writers)
       if (service && isOwn(other) && isOutdated(tx, service, other)) setDesiredState(tx, other.id, TaskState.SHUTDOWN);
     if (tx.get('node', first.other.nodeId)?.status?.state !== NodeStatus_State.DOWN)

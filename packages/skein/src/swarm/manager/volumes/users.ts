@@ -1,13 +1,11 @@
-/** The slots that use the copies of a volume, and which of them may write to the same one. */
-import type { ExpectedVolume, Service, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import { volumesLabel } from '../../spec/index.ts';
+/** The slots that use the copies of a volume, and the copies that a slot has to leave to them. */
+import type { ExpectedVolume, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
-import { claimsIn, isCurrent, Kind, nodeName, Role, slotName } from './claims.ts';
+import { claimsIn, isCurrent, Kind, nodeName, Role } from './claims.ts';
 import { copiesOf, type Inventories } from './copies.ts';
-import { dataOf, policyOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
-
-const stackLabel = 'com.docker.stack.namespace';
+import { dataOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
+import { conflictOn, explainConflict } from './writers.ts';
 
 export type User = Pick<VolumeClaim, 'service' | 'slot' | 'nodeId' | 'kind' | 'role'> & {
   readonly userId?: string;
@@ -33,16 +31,6 @@ export function usersOf(tx: ReadTransaction, volume: string, placed: PlacedWith)
   return [...claimsIn(tx).ofVolume(volume).filter(isCurrent), ...placed(volume)];
 }
 
-/** The services of a stack ask to share a volume by mounting it, unless a label says otherwise. */
-export function mayWriteTogether(tx: ReadTransaction, a: Service, b: Service): boolean {
-  const [first = {}, second = {}] = [a, b].map(({ spec }) => spec?.annotations?.labels);
-  const isOneStack =
-    serviceName(a) !== serviceName(b) && stackLabel in first && first[stackLabel] === second[stackLabel];
-  return [a, b].every(
-    (each) => (isOneStack ? each.spec?.annotations?.labels[volumesLabel] : policyOf(tx, each)) !== 'wait',
-  );
-}
-
 /** A slot keeps a copy that it has used, whoever else writes there. @returns why the slot cannot write on some nodes, by node. */
 export function otherWriters(
   tx: ReadTransaction,
@@ -65,9 +53,12 @@ export function otherWriters(
       return users.flatMap((user) => {
         if (isSlot(user, slot) || own.includes(user.nodeId) || isFree.has(user.nodeId)) return [];
         const other = user.service === serviceName(slot.service) ? slot : userOf(tx, { ...user, volume });
-        if (!other || mayWriteTogether(tx, slot.service, other.service)) return [];
-        const why = `volume ${volume} on ${nodeName(tx, user.nodeId)} belongs to ${slotName(user)}, and a second writer could destroy it: use another name or node, or give their services the label ${volumesLabel}=share`;
-        return [[user.nodeId, why] as const];
+        const conflict = other && conflictOn(tx, slot, { service: other.service, slot: user.slot });
+        if (!conflict) return [];
+        const why = explainConflict(`volume ${volume} on ${nodeName(tx, user.nodeId)}`, conflict);
+        // On another node, a renamed service would start without its data.
+        const isEverywhere = conflict.objection === 'successor' && own.length === 0;
+        return (isEverywhere ? tx.list('node').map(({ id }) => id) : [user.nodeId]).map((id) => [id, why] as const);
       });
     }),
   );

@@ -1,0 +1,68 @@
+/** Where a slot writes, whatever the form of its data. */
+import { posix } from 'node:path';
+import { isSystemPath } from '../../../base/host/system-path.ts';
+import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
+import { cacheLabel, isSharedStorage } from '../../spec/index.ts';
+import type { ReadTransaction } from '../../store/index.ts';
+import { claimsIn, isCurrent, Kind } from './claims.ts';
+import { kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, serviceName, sourceOf } from './data.ts';
+
+export interface Place {
+  /** The volume's name, or the source of a bind mount. */
+  readonly volume: string;
+  /** `node`: each node has its own. All nodes reach the same volume of a global `plugin`, or the same `server`, as with NFS. */
+  readonly reach: 'node' | 'plugin' | 'server';
+  /** The directory, device or export that holds the data, with a slash at its end. Several volumes may lead there. */
+  readonly path?: string;
+}
+
+/** Users often bind these without `:ro`. Any other file may be a database, as with SQLite. */
+const socketOrSettings = /\.(sock|socket|conf|cfg|cnf|ini|toml|ya?ml)$/;
+const logs = /^\/var\/log(\/|$)/;
+
+const asDirectory = (path: string): string => posix.normalize(`${path}/`);
+
+export function placesOf(tx: ReadTransaction, slot: SlotSpec): Place[] {
+  if (slot.service.spec?.mode.case !== 'replicated') return [];
+  return mountsOf(slot.spec).flatMap((mount) => {
+    const volume = mount.readOnly ? undefined : nameOf(mount, slot);
+    if (volume === undefined) return [];
+    if (mount.type === Mount_Type.BIND) return ofBind(volume, mount.target) ?? [];
+    return (mount.type === Mount_Type.VOLUME && ofVolume(tx, slot, mount, volume)) || [];
+  });
+}
+
+/** The tasks on one node get the same `data-{{.Node.ID}}`. */
+const nameOf = (mount: Mount, slot: SlotSpec): string | undefined =>
+  sourceOf(mount, slot) ??
+  (/\.Node/.test(mount.source) && !/\.(Task|Service)/.test(mount.source) ? mount.source : undefined);
+
+function ofBind(source: string, target: string): Place | undefined {
+  if (isSystemPath(source) || socketOrSettings.test(source) || logs.test(target)) return undefined;
+  return { volume: source, reach: 'node', path: asDirectory(source) };
+}
+
+function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: string): Place | undefined {
+  const { type = '', o = '', device = '' } = mount.volumeOptions?.driverConfig?.options ?? {};
+  // Only the node knows the driver and the options of an external volume.
+  const claim = claimsIn(tx)
+    .ofSlot(serviceName(slot.service), slot.slot)
+    .find((each) => each.volume === volume && isCurrent(each));
+  const plugin = pluginIn(mount) || claim?.plugin;
+  if (mount.volumeOptions?.labels[cacheLabel] === 'true') return undefined;
+  if (plugin) {
+    const scope = scopeOf(tx, plugin);
+    return scope && { volume, reach: scope === 'global' && !volume.includes('{{') ? 'plugin' : 'node' };
+  }
+  if (isSharedStorage(type))
+    return { volume, reach: 'server', path: asDirectory(`${/addr=([^,]*)/.exec(o)?.[1] ?? ''}${device}`) };
+  if ((claim?.kind ?? kindOf(tx, mount)) === Kind.FREE) return undefined;
+  return { volume, reach: 'node', ...(device.startsWith('/') && { path: asDirectory(device) }) };
+}
+
+/** @returns whether the two hold the same files, if they are on one node. */
+export function overlaps(a: Place, b: Place): boolean {
+  if (a.reach !== b.reach) return false;
+  if (a.volume === b.volume) return true;
+  return a.path !== undefined && b.path !== undefined && (a.path.startsWith(b.path) || b.path.startsWith(a.path));
+}

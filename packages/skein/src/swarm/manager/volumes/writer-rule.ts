@@ -1,0 +1,71 @@
+/** The rule of one writer: which two slots may write to the same data. Pure. */
+import { type Declaration, skeinLabels } from '../../../base/labels/index.ts';
+
+/** A slot that writes, with what its service's labels say. */
+export interface Writer {
+  readonly service: string;
+  readonly slot: bigint;
+  /** '' outside of a stack. */
+  readonly stack: string;
+  /** The user's own value of `skein.volumes`. The one that `--compose` adds does not count. */
+  readonly wish: 'share' | 'follow' | 'wait' | undefined;
+  /** `--compose` has set `share`, or may have. */
+  readonly isShareImplied: boolean;
+  /** Absent outside of a stack, and if Docker's client or an earlier release has deployed it. */
+  readonly declaration: Declaration | undefined;
+  /** The slot exists only because the service was scaled beyond its file. */
+  readonly isSurplus: boolean;
+}
+
+/**
+ * - `alone`: a label asks for one writer
+ * - `surplus`: the file has fewer replicas
+ * - `successor`: the file no longer has the present writer, as after a renaming
+ * - `leftover`: the file no longer has the arriving one
+ * - `undeclared`: no file has both
+ */
+export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared';
+
+export const asksToShare = ({ wish }: Writer): boolean => wish === 'share' || wish === 'follow';
+
+/** The first case that fits decides. @returns undefined if `arriving` may write beside `present`. */
+export function objectionTo(arriving: Writer, present: Writer): Objection | undefined {
+  const isOneService = arriving.service === present.service;
+  const file = newerOf(arriving.declaration, present.declaration);
+  // A slot's tasks take turns, which is not this rule's concern.
+  if (isOneService && arriving.slot === present.slot) return undefined;
+  if (asksToShare(arriving) && asksToShare(present)) return undefined;
+  if (arriving.wish === 'wait' || present.wish === 'wait') return 'alone';
+  if (isOneService && !file) return 'undeclared';
+  if (isOneService) return arriving.isSurplus || present.isSurplus ? 'surplus' : undefined;
+  if (arriving.stack === '' || arriving.stack !== present.stack) return 'undeclared';
+  // Without a record, the services of a stack count as those of one file.
+  if (!file) return undefined;
+  if (!file.services.includes(arriving.service)) return 'leftover';
+  if (!file.services.includes(present.service)) return 'successor';
+  return arriving.isSurplus && !asksToShare(arriving) ? 'surplus' : undefined;
+}
+
+const newerOf = (a: Declaration | undefined, b: Declaration | undefined): Declaration | undefined =>
+  a && b && b.revision > a.revision ? b : (a ?? b);
+
+/** @returns what the user can do about an objection. */
+export function remedyFor(objection: Objection, arriving: Writer, present: Writer): string {
+  const first: Record<Objection, string> = {
+    alone: 'use another name or node',
+    surplus: `raise the replicas of ${arriving.service} in its file and deploy that`,
+    successor: `the file no longer declares that writer, so deploy with --prune, or run "skein service rm ${present.service}"`,
+    leftover: `the file no longer declares ${arriving.service}, so remove it, or add it to the file again`,
+    undeclared: 'use another name or node, or mount it read-only',
+  };
+  return `${first[objection]}. To allow any number of writers, ${wayToShare([arriving, present])}`;
+}
+
+/** `service update` cannot tell the user's label from the one that `--compose` has added, but the file can. */
+export function wayToShare(writers: readonly Writer[]): string {
+  const lacking = writers.filter((writer) => !asksToShare(writer));
+  const names = [...new Set(lacking.map(({ service }) => service))].join(' and ');
+  const place = lacking.some(({ stack }) => stack !== '') ? ' in deploy.labels' : '';
+  const isUnrecorded = lacking.some(({ isShareImplied, declaration }) => isShareImplied && !declaration);
+  return `give ${names} the label ${skeinLabels.volumes.key}=share${place}${isUnrecorded ? ', and deploy with --limit-writers' : ''}`;
+}

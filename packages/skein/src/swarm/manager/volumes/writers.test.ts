@@ -1,0 +1,208 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { adoptDefaultsOf, setImage } from '../testing/cluster.ts';
+import { label } from '../testing/volume-specs.ts';
+import { type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
+
+const compose = { compose: true };
+const runs = (...running: string[]) => ({ running, waiting: '' });
+const update = (cluster: WritingCluster, name: string) => cluster.change(name, (spec) => setImage(spec, 'db:2'));
+
+/** @returns a list that gets the number of other writers at each start. */
+function overlapsIn(cluster: WritingCluster): number[] {
+  const counts: number[] = [];
+  cluster.onStart = (_, beside) => counts.push(beside.length);
+  return counts;
+}
+
+for (const [name, form] of Object.entries(forms)) {
+  test(`${name}: a replica beyond the file waits, the command says why, and both remedies work`, async () => {
+    for (const remedy of [{ replicas: 2 }, { replicas: 1, policy: 'share' }]) {
+      await using cluster = new WritingCluster(form);
+      assert.equal(cluster.deploy({ db: 1 }, compose), '');
+      cluster.settle();
+      const warning = cluster.scale('shop_db', 2);
+      const { running, waiting } = cluster.settle();
+      assert.deepEqual([running, warning], [['shop_db.1'], `WARNING: shop_db.2 has to wait: ${waiting}`]);
+      assert.match(
+        waiting,
+        /belongs to shop_db.1, .*raise the replicas of shop_db in its file .*=share in deploy.labels$/,
+      );
+      const [first] = cluster.running();
+      assert.equal(
+        cluster.deploy({ db: remedy.replicas }, { ...compose, ...remedy }) + cluster.scale('shop_db', 2),
+        '',
+      );
+      assert.deepEqual([cluster.settle(), cluster.findings()], [runs('shop_db.1', 'shop_db.2'), []]);
+      assert.ok(cluster.running().some(({ id }) => id === first?.id));
+    }
+  });
+
+  test(`${name}: a renamed service waits on every node, also while the old one restarts, until that is gone`, async () => {
+    await using cluster = new WritingCluster(form, '0.5.0', ['n1', 'n2']);
+    cluster.deploy({ db: 1 });
+    cluster.settle();
+    assert.match(
+      cluster.deploy({ postgres: 1 }),
+      /^WARNING: shop_postgres.1 has to wait: .*--prune.*"skein service rm shop_db"/,
+    );
+    cluster.settle();
+    cluster.report(cluster.running()[0]?.id ?? '', TaskState.FAILED);
+    assert.deepEqual(cluster.settle().running, ['shop_db.1']);
+    cluster.deploy({ postgres: 1 }, { prune: true });
+    assert.deepEqual(cluster.settle(), runs('shop_postgres.1'));
+  });
+
+  test(`${name}: with start-first, the old task stops first`, async () => {
+    await using cluster = new WritingCluster(form);
+    const overlaps = overlapsIn(cluster);
+    assert.match(cluster.deploy({ db: 1 }, { ...compose, change: startFirst }), /the old task of shop_db stops first/);
+    cluster.settle();
+    update(cluster, 'shop_db');
+    assert.deepEqual([cluster.settle(), overlaps], [runs('shop_db.1'), [0, 0]]);
+  });
+
+  test(`${name}: a second stack waits until both ask to share`, async () => {
+    await using cluster = new WritingCluster(form);
+    cluster.deploy({ db: 1 }, compose);
+    cluster.settle();
+    assert.match(
+      cluster.deploy({ db: 1 }, { ...compose, stack: 'copy' }),
+      /has to wait: .* give copy_db and shop_db the label/,
+    );
+    assert.deepEqual(cluster.settle().running, ['shop_db.1']);
+    for (const stack of ['shop', 'copy']) cluster.deploy({ db: 1 }, { ...compose, stack, policy: 'share' });
+    assert.deepEqual(cluster.settle(), runs('copy_db.1', 'shop_db.1'));
+  });
+}
+
+test('the services and replicas of a file write together without a warning, unless a label asks for one writer', async () => {
+  for (const options of [compose, {}]) {
+    await using cluster = new WritingCluster(forms['a named volume']);
+    assert.equal(cluster.deploy({ app: 2, worker: 1 }, options), '');
+    assert.deepEqual([cluster.settle(), cluster.findings()], [runs('shop_app.1', 'shop_app.2', 'shop_worker.1'), []]);
+    cluster.deploy({ app: 2, worker: 1, db: 1 }, { ...options, policy: 'wait' });
+    assert.match(cluster.settle().waiting, /^volume data on host-n1 belongs to .*: use another name or node/);
+  }
+});
+
+test('a service that has left the file keeps running through restarts, but does not return after it was scaled away', async () => {
+  for (const form of [forms['a named volume'], forms['a bind mount'], forms['a global plugin']]) {
+    await using cluster = new WritingCluster(form);
+    cluster.deploy({ db: 1, tool: 1 });
+    cluster.settle();
+    cluster.deploy({ db: 1 });
+    for (const name of ['shop_db', 'shop_tool']) update(cluster, name);
+    assert.deepEqual(cluster.settle(), runs('shop_db.1', 'shop_tool.1'));
+    assert.match(cluster.findings().join(), /^shop_db.1 shop_tool.1 .*: the file no longer declares/);
+    cluster.scale('shop_tool', 0);
+    cluster.settle();
+    assert.match(
+      cluster.scale('shop_tool', 1),
+      /has to wait: .* no longer declares shop_tool, so remove it, or add it/,
+    );
+    assert.deepEqual(cluster.settle().running, ['shop_db.1']);
+    cluster.deploy({ db: 1, tool: 1 });
+    assert.deepEqual(cluster.settle(), runs('shop_db.1', 'shop_tool.1'));
+  }
+});
+
+test('a stack of 0.4.0 runs as before with a warning, and gets the record without a restart', async () => {
+  for (const form of [forms['a named volume'], forms['a bind mount']]) {
+    await using cluster = new WritingCluster(form, '0.4.0');
+    const earlier = { ...compose, records: false };
+    cluster.deploy({ db: 1 }, earlier);
+    cluster.settle();
+    assert.equal(cluster.deploy({ db: 1 }, earlier), '');
+    assert.match(
+      cluster.scale('shop_db', 2),
+      /^WARNING: shop_db.2 will write to .* beside shop_db.1.* --limit-writers/,
+    );
+    assert.deepEqual(cluster.settle(), runs('shop_db.1', 'shop_db.2'));
+    assert.match(cluster.findings().join(), /^shop_db.1 shop_db.2 .* on host-n1: .* --limit-writers/);
+    const tasks = cluster.running().map(({ id }) => id);
+    cluster.deploy({ db: 2 }, compose);
+    assert.match(cluster.scale('shop_db', 3), /^WARNING: shop_db.3 has to wait/);
+    cluster.settle();
+    assert.deepEqual([cluster.running().map(({ id }) => id), cluster.findings()], [tasks, []]);
+  }
+});
+
+test('outside of stacks, a path has one writer with the defaults of 0.5.0. Writers from before keep it', async () => {
+  await using cluster = new WritingCluster(forms['a bind mount'], '0.4.0');
+  assert.match(
+    cluster.create(cluster.specOf('db', { replicas: 2 })),
+    /^WARNING: db.2 will write to path \/srv\/data on host-n1/,
+  );
+  cluster.settle();
+  adoptDefaultsOf(cluster, '0.5.0');
+  assert.equal(update(cluster, 'db'), '');
+  assert.deepEqual(cluster.settle(), runs('db.1', 'db.2'));
+  assert.match(cluster.scale('db', 3), /^WARNING: db.3 has to wait: .* give db the label skein.volumes=share$/);
+  assert.deepEqual(cluster.settle().running, ['db.1', 'db.2']);
+  cluster.change('db', label('skein.volumes', 'share'));
+  assert.deepEqual([cluster.settle(), cluster.findings()], [runs('db.1', 'db.2', 'db.3'), []]);
+});
+
+test('replicas with a path on separate nodes get no warning', async () => {
+  for (const release of ['0.3.0', '0.5.0']) {
+    await using cluster = new WritingCluster(forms['a bind mount'], release, ['n1', 'n2']);
+    assert.equal(cluster.create(cluster.specOf('db', { replicas: 2 })), '');
+    assert.deepEqual([cluster.settle(), cluster.findings()], [runs('db.1', 'db.2'), []]);
+  }
+});
+
+const harmless: Record<string, Form> = {
+  'a configuration file': { source: () => '/srv/nginx.conf' },
+  'a socket': { source: () => '/srv/app/php.sock' },
+  "the host's /run": { source: () => '/run/postgresql' },
+  'a directory for logs': { source: () => '/srv/logs', mount: { target: '/var/log/nginx' } },
+  'a read-only mount': { source: () => '/srv/data', mount: { readOnly: true } },
+  'a volume for each slot': { source: () => 'data-{{.Task.Slot}}' },
+  'a cache': { source: () => 'cache', mount: { volumeOptions: { labels: { 'skein.cache': 'true' } } } },
+};
+for (const [name, form] of Object.entries(harmless))
+  test(`a service with ${name} can be scaled`, async () => {
+    await using cluster = new WritingCluster(form);
+    cluster.deploy({ web: 1 }, compose);
+    cluster.settle();
+    assert.equal(cluster.scale('shop_web', 2), '');
+    assert.deepEqual([cluster.settle(), cluster.findings()], [runs('shop_web.1', 'shop_web.2'), []]);
+  });
+
+test('start-first overlaps with a configuration file, and with the label', async () => {
+  for (const [source, policy] of [['/srv/nginx.conf'], ['uploads', 'share']] as const) {
+    await using cluster = new WritingCluster({ source: () => source });
+    const overlaps = overlapsIn(cluster);
+    cluster.deploy({ web: 1 }, { ...compose, ...(policy && { policy }), change: startFirst });
+    cluster.settle();
+    update(cluster, 'shop_web');
+    assert.deepEqual([cluster.settle(), overlaps], [runs('shop_web.1'), [0, 1]]);
+  }
+});
+
+test('a single file, and a volume of each node, have one writer', async () => {
+  for (const source of ['/srv/app.db', 'data-{{.Node.ID}}']) {
+    await using cluster = new WritingCluster({ source: () => source });
+    cluster.deploy({ db: 1 }, compose);
+    cluster.scale('shop_db', 2);
+    assert.equal(cluster.settle().running.length, 1, source);
+  }
+});
+
+test('a task on NFS fails over, and without a record any number of tasks use it', async () => {
+  await using cluster = new WritingCluster(forms.NFS, '0.5.0', ['n1', 'n2']);
+  cluster.deploy({ db: 1 });
+  cluster.settle();
+  const nodeId = cluster.running()[0]?.nodeId ?? '';
+  cluster.changeNode(nodeId, (node) => {
+    Object.assign(node.status ?? {}, { state: NodeStatus_State.DOWN });
+  });
+  assert.deepEqual(cluster.settle(), runs('shop_db.1'));
+  assert.notEqual(cluster.running()[0]?.nodeId, nodeId);
+
+  await using other = new WritingCluster(forms.NFS);
+  assert.equal(other.deploy({ web: 2 }, { records: false }), '');
+  assert.deepEqual([other.settle(), other.findings()], [runs('shop_web.1', 'shop_web.2'), []]);
+});

@@ -1,0 +1,164 @@
+/** Applies the rule of one writer to the swarm's services and tasks. */
+import { secondWriter } from '../../../base/containers/task-waits.ts';
+import { declarationIn, skeinLabels } from '../../../base/labels/index.ts';
+import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { volumesLabel } from '../../spec/index.ts';
+import type { ReadTransaction } from '../../store/index.ts';
+import { hasDefault } from '../defaults.ts';
+import { createdMs, isOnNode, isWanted } from '../tasks.ts';
+import { isPath, nodeName, slotName } from './claims.ts';
+import { mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
+import { overlaps, type Place, placesOf } from './places.ts';
+import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './writer-rule.ts';
+
+const stackLabel = 'com.docker.stack.namespace';
+
+type Slot = Pick<SlotSpec, 'service' | 'slot'>;
+/** A slot that has a task on a node, or is between two tasks. */
+export type Holder = SlotSpec & { readonly nodeId: string };
+
+export interface Conflict {
+  readonly objection: Objection;
+  readonly arriving: Writer;
+  readonly present: Writer;
+}
+
+/** A slot that writes to the same data as the arriving one, although no file or label allows that. */
+export interface Rival extends Conflict {
+  readonly nodeId: string;
+  /** Of the arriving slot. */
+  readonly place: Place;
+  /** The arriving slot has to keep away. Otherwise the user gets a warning. */
+  readonly isEnforced: boolean;
+}
+
+/** Stored specs never change. */
+const labelsRead = new WeakMap<Service, Omit<Writer, 'slot' | 'isSurplus'>>();
+
+function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
+  const labels = service.spec?.annotations?.labels ?? {};
+  const declaration = declarationIn(labels);
+  const value = skeinLabels.volumes.values.find((each) => each === labels[volumesLabel]);
+  // Earlier releases have not recorded whose label it is.
+  const isShareImplied = value === 'share' && (declaration?.isShareImplied ?? skeinLabels.deployment.key in labels);
+  return {
+    service: serviceName(service),
+    stack: labels[stackLabel] ?? '',
+    wish: isShareImplied ? undefined : value,
+    isShareImplied,
+    declaration,
+  };
+}
+
+export function writerOf({ service, slot }: Slot): Writer {
+  const read = labelsRead.get(service) ?? readLabels(service);
+  labelsRead.set(service, read);
+  const { mode } = service.spec ?? {};
+  const declared = BigInt(read.declaration?.replicas ?? 1);
+  // Scaling down may leave gaps between the slots' numbers.
+  const isSurplus = mode?.case === 'replicated' && mode.value.replicas > declared && slot > declared;
+  return { ...read, slot, isSurplus };
+}
+
+/** @returns whether the service is guarded for this form of data. Without a file's record, Skein cannot know who may use a server. */
+export function isGuarded(tx: ReadTransaction, service: Service, { reach }: Pick<Place, 'reach'>): boolean {
+  const writer = writerOf({ service, slot: 1n });
+  if (asksToShare(writer)) return false;
+  if (writer.declaration) return true;
+  return reach !== 'server' && hasDefault(tx, 'one-writer') && policyOf(tx, service) === 'wait';
+}
+
+/** For plain volumes and those of global plugins, which `wait` guards in every swarm. @returns why the slots cannot both write. */
+export function conflictOn(tx: ReadTransaction, arriving: Slot, present: Slot): Conflict | undefined {
+  const isEnforced = [arriving, present].some(
+    ({ service }) => policyOf(tx, service) === 'wait' || isGuarded(tx, service, { reach: 'node' }),
+  );
+  return isEnforced ? conflictOf(arriving, present) : undefined;
+}
+
+export function conflictOf(slot: Slot, other: Slot): Conflict | undefined {
+  const [arriving, present] = [writerOf(slot), writerOf(other)];
+  const objection = objectionTo(arriving, present);
+  return objection && { objection, arriving, present };
+}
+
+/** @returns whether a slot's old task has to stop before its new one starts, also with `start-first`. */
+export const stopsFirst = (tx: ReadTransaction, slot: SlotSpec, volume: string): boolean =>
+  policyOf(tx, slot.service) === 'wait' ||
+  placesOf(tx, slot).some((place) => place.volume === volume && isGuarded(tx, slot.service, place));
+
+export const describePlace = (volume: string): string => `${isPath(volume) ? 'path' : 'volume'} ${volume}`;
+
+/** @param where such as `volume data on node1`. @returns the text for a task that waits. */
+export const explainConflict = (where: string, { objection, arriving, present }: Conflict): string =>
+  `${where} belongs to ${slotName(present)}${secondWriter}: ${remedyFor(objection, arriving, present)}`;
+
+export const whereIs = (tx: ReadTransaction, { place, nodeId }: Rival): string =>
+  describePlace(place.volume) + (place.reach === 'node' ? ` on ${nodeName(tx, nodeId)}` : '');
+
+/** A slot holds the data of its last task until it is scaled away. Otherwise a rival would slip in at each restart. */
+function holdersIn(tx: ReadTransaction, service: Service): Holder[] {
+  const placed = tx
+    .tasksByService(service.id)
+    .filter((task) => task.nodeId !== '' && task.desiredState !== TaskState.REMOVE);
+  const holding = (tasks: readonly Task[]): Task[] => {
+    const present = tasks.filter((task) => isOnNode(task) && isWanted(task));
+    return present.length > 0 ? present : tasks.toSorted((a, b) => createdMs(a) - createdMs(b)).slice(-1);
+  };
+  return [...Map.groupBy(placed, ({ slot }) => slot).values()]
+    .flatMap(holding)
+    .map(({ slot, spec, nodeId }) => ({ service, slot, spec, nodeId }));
+}
+
+/** @returns the slots that may write to some data. */
+export function holdersOf(tx: ReadTransaction, services: readonly Service[] = tx.list('service')): Holder[] {
+  const hasMounts = ({ spec, previousSpec }: Service): boolean =>
+    [spec, previousSpec].some((each) => mountsOf(each?.task).length > 0);
+  return services.filter(hasMounts).flatMap((service) => holdersIn(tx, service));
+}
+
+/** @returns whether the slot writes there already. Its next task then adds no writer. */
+export function holds(tx: ReadTransaction, { service, slot }: Slot, place: Place, nodeId?: string): boolean {
+  return holdersIn(tx, service).some(
+    (holder) =>
+      holder.slot === slot &&
+      (nodeId === undefined || place.reach !== 'node' || holder.nodeId === nodeId) &&
+      placesOf(tx, holder).some((held) => overlaps(held, place)),
+  );
+}
+
+export function rivalsOf(tx: ReadTransaction, slot: SlotSpec, holders: readonly Holder[]): Rival[] {
+  const places = placesOf(tx, slot);
+  return (places.length === 0 ? [] : holders).flatMap((holder) => {
+    // The slot's service may have a spec that is not stored yet.
+    const service = holder.service.id === slot.service.id ? slot.service : holder.service;
+    const conflict = conflictOf(slot, { service, slot: holder.slot });
+    const held = conflict ? placesOf(tx, holder) : [];
+    const place = places.find((own) => held.some((each) => overlaps(own, each)));
+    if (!conflict || !place) return [];
+    const isEnforced = [slot.service, service].some((each) => isGuarded(tx, each, place));
+    return { ...conflict, nodeId: holder.nodeId, place, isEnforced };
+  });
+}
+
+/** @returns why the slot cannot go to some nodes, by node. */
+export function barredByWriters(tx: ReadTransaction, slot: SlotSpec | undefined): Map<string, string> {
+  if (!slot || placesOf(tx, slot).length === 0) return new Map();
+  const mayObject = (service: Service): boolean =>
+    [slot.service, service].some((each) => isGuarded(tx, each, { reach: 'node' }));
+  return barredBy(tx, slot, rivalsOf(tx, slot, holdersOf(tx, tx.list('service').filter(mayObject))));
+}
+
+/** A renamed service keeps off all nodes: on another one, it would start without its data. */
+export function barredBy(tx: ReadTransaction, slot: SlotSpec, rivals: readonly Rival[]): Map<string, string> {
+  const barred = new Map<string, string>();
+  for (const rival of rivals) {
+    const { place, nodeId, objection, isEnforced } = rival;
+    if (!isEnforced || barred.has(nodeId) || holds(tx, slot, place, nodeId)) continue;
+    const isEverywhere = place.reach !== 'node' || (objection === 'successor' && !holds(tx, slot, place));
+    const why = explainConflict(whereIs(tx, rival), rival);
+    for (const id of isEverywhere ? tx.list('node').map((node) => node.id) : [nodeId]) barred.set(id, why);
+  }
+  return barred;
+}
