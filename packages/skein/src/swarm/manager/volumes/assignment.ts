@@ -28,7 +28,8 @@ import { copyIn, generationsOf } from './copies.ts';
 import { userOf } from './data.ts';
 import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
 import { noteChoice } from './roll-call.ts';
-import { mayWriteTogether, placedOn, type User } from './users.ts';
+import { placedOn, type User } from './users.ts';
+import { conflictOn } from './writers.ts';
 
 export interface Assignment {
   readonly volume: string;
@@ -160,12 +161,10 @@ function requireOneWriter(
   const writersOf = (users: readonly User[]) =>
     users.flatMap((user) => {
       const slot = user.role === Role.WRITER && user.kind === Kind.LOCAL ? userOf(tx, { ...user, volume }) : undefined;
-      return slot ? { user, service: slot.service } : [];
+      return slot ? { user, slot } : [];
     });
-  for (const { user, service } of writersOf(arriving)) {
-    const other = writersOf(present).find(
-      (each) => slotName(each.user) !== slotName(user) && !mayWriteTogether(tx, service, each.service),
-    )?.user;
+  for (const { slot } of writersOf(arriving)) {
+    const other = writersOf(present).find((each) => conflictOn(tx, slot, each.slot))?.user;
     if (other)
       throw new SkeinError(
         'Conflict',

@@ -28,9 +28,10 @@ import {
   State,
 } from './claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories, wasRemoved } from './copies.ts';
-import { type Datum, dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
+import { type Datum, dataOf, kindOf, mountsOf, type SlotSpec, serviceName } from './data.ts';
 import { hostsOf } from './homes.ts';
 import { isSlot, type PlacedWith } from './users.ts';
+import { stopsFirst } from './writers.ts';
 
 /** More names would not help. */
 const namedNodes = 3;
@@ -53,7 +54,7 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
     const { volume, kind, role } = datum;
     const claim = own.find((each) => each.volume === volume);
     // No spec has asked to share an anonymous volume.
-    const isExclusive = role === Role.WRITER && (policyOf(tx, slot.service) === 'wait' || Boolean(claim?.serviceId));
+    const isExclusive = role === Role.WRITER && (stopsFirst(tx, slot, volume) || Boolean(claim?.serviceId));
     const isKept = claim?.nodeId === nodeId && claim.need === Need.EXISTING && claim.userId === slot.service.id;
     let copy: Copy = { need: isPath(volume) && isKept ? Need.EXISTING : Need.ANY };
     if (kind === Kind.LOCAL) copy = copyFor(copyFacts(situation, slot, datum, nodeId));
