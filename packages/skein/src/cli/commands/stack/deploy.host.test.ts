@@ -62,7 +62,8 @@ function comparable({ endings, requests }: Deployed): string {
       .toSorted((left, right) => (key(left) < key(right) ? -1 : 1))
       .map(({ line, body }) => ({ line, body: withoutEmpty(body) })),
   };
-  return JSON.stringify(value, undefined, 1);
+  // Only Skein records the file's writers.
+  return JSON.stringify(value, (name, item) => (name === 'skein.stack.writers' ? undefined : item), 1);
 }
 
 function withoutEmpty(value: Json): Json {
@@ -306,7 +307,57 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
       N: '3',
       'com.docker.stack.namespace': 'app',
       'com.docker.stack.image': 'localhost:5000/a/b:1.2',
+      'skein.stack.writers': 'revision=1 replicas=6 services=app_a',
     });
+  });
+
+  const writer = (key: string, more = '') => `${key}: { image: a, volumes: ["/srv/data:/data"], ${more} }`;
+  async function deployWriters(engine: RecordingEngine, services: string[], ...flags: string[]) {
+    const words = ['deploy', '--detach=true', '--resolve-image=never', ...flags, '-c-', 'app'];
+    const { exitCode, stderr } = await engine.skein(words, environment, `services: { ${services.join(', ')} }`);
+    assert.equal(exitCode, 0, stderr);
+    const records = engine.requests.slice(-services.length).map(({ body }) => body.Labels?.['skein.stack.writers']);
+    return { records, stderr };
+  }
+
+  it("records the file's writers, and changes the record only with them", async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
+    directories.push(directory);
+    await using engine = await RecordingEngine.start(directory);
+    const recordsOf = async (...services: string[]) => (await deployWriters(engine, services)).records;
+    const reader = 'web: { image: a, volumes: ["/srv/data:/data:ro"] }';
+    // A stack without data has nothing that the rule could disturb.
+    assert.deepEqual(await recordsOf(reader), [undefined]);
+    const first = 'revision=1 replicas=1 services=app_db';
+    assert.deepEqual(await recordsOf(writer('db'), reader), [first, undefined]);
+    assert.deepEqual(await recordsOf(writer('db')), [first]);
+    assert.deepEqual(await recordsOf(writer('db'), writer('tool', 'deploy: { replicas: 2 }')), [
+      'revision=2 replicas=1 services=app_db,app_tool',
+      'revision=2 replicas=2 services=app_db,app_tool',
+    ]);
+    assert.deepEqual(await recordsOf(writer('postgres')), ['revision=3 replicas=1 services=app_postgres']);
+  });
+
+  it('leaves an earlier stack without the record until --limit-writers, and warns of a renamed writer', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
+    directories.push(directory);
+    const Spec = {
+      Name: 'app_db',
+      Labels: { 'com.docker.stack.namespace': 'app' },
+      TaskTemplate: { ContainerSpec: { Image: 'a', Mounts: [{ Type: 'bind', Source: '/srv/data', Target: '/data' }] } },
+    };
+    await using engine = await RecordingEngine.start(directory, {
+      services: [{ ID: 'old', Version: { Index: 1 }, Spec }],
+    });
+    assert.deepEqual(await deployWriters(engine, [writer('db')]), { records: [undefined], stderr: '' });
+    const { stderr } = await deployWriters(engine, [writer('postgres')]);
+    assert.match(
+      stderr,
+      /^WARNING: app_postgres writes to \/srv\/data, and so does app_db, .* --prune, .* --limit-writers/,
+    );
+    const limited = { records: ['revision=1 replicas=1 services=app_postgres'], stderr: '' };
+    assert.deepEqual(await deployWriters(engine, [writer('postgres')], '--prune', '--limit-writers'), limited);
+    assert.deepEqual(await deployWriters(engine, [writer('postgres')]), limited);
   });
 
   it('reads standard input, and prunes services that the file does not define', async () => {

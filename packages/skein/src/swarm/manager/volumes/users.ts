@@ -5,7 +5,7 @@ import { isOnNode, isWanted } from '../tasks.ts';
 import { claimsIn, isCurrent, Kind, nodeName, Role } from './claims.ts';
 import { copiesOf, type Inventories } from './copies.ts';
 import { dataOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
-import { conflictOn, explainConflict } from './writers.ts';
+import { conflictOn, explainConflict, writerOf } from './writers.ts';
 
 export type User = Pick<VolumeClaim, 'service' | 'slot' | 'nodeId' | 'kind' | 'role'> & {
   readonly userId?: string;
@@ -62,4 +62,15 @@ export function otherWriters(
       });
     }),
   );
+}
+
+/** @returns the nodes on which a removed service of the slot's stack has written, as before a renaming. */
+export function nodesOfFormerName(tx: ReadTransaction, slot: SlotSpec, users: readonly User[]): string[] {
+  const { stack, declaration } = writerOf(slot);
+  const isFormer = ({ service, slot: number, role }: User): boolean =>
+    role === Role.WRITER &&
+    number === slot.slot &&
+    service.startsWith(`${stack}_`) &&
+    !tx.findByName('service', service);
+  return declaration ? [...new Set(users.filter(isFormer).map(({ nodeId }) => nodeId))] : [];
 }

@@ -7,6 +7,8 @@ export interface Writer {
   readonly slot: bigint;
   /** '' outside of a stack. */
   readonly stack: string;
+  /** The image's repository, the command and the environment. */
+  readonly program: string;
   /** The user's own value of `skein.volumes`. The one that `--compose` adds does not count. */
   readonly wish: 'share' | 'follow' | 'wait' | undefined;
   /** `--compose` has set `share`, or may have. */
@@ -23,8 +25,9 @@ export interface Writer {
  * - `successor`: the file no longer has the present writer, as after a renaming
  * - `leftover`: the file no longer has the arriving one
  * - `undeclared`: no file has both
+ * - `twin`: a stack without a record runs one program under two names. That suggests a renaming, so it gets a warning
  */
-export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared';
+export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin';
 
 export const asksToShare = ({ wish }: Writer): boolean => wish === 'share' || wish === 'follow';
 
@@ -40,7 +43,7 @@ export function objectionTo(arriving: Writer, present: Writer): Objection | unde
   if (isOneService) return arriving.isSurplus || present.isSurplus ? 'surplus' : undefined;
   if (arriving.stack === '' || arriving.stack !== present.stack) return 'undeclared';
   // Without a record, the services of a stack count as those of one file.
-  if (!file) return undefined;
+  if (!file) return arriving.program === present.program ? 'twin' : undefined;
   if (!file.services.includes(arriving.service)) return 'leftover';
   if (!file.services.includes(present.service)) return 'successor';
   return arriving.isSurplus && !asksToShare(arriving) ? 'surplus' : undefined;
@@ -56,6 +59,7 @@ export function remedyFor(objection: Objection, arriving: Writer, present: Write
     surplus: `raise the replicas of ${arriving.service} in its file and deploy that`,
     successor: `the file no longer declares that writer, so deploy with --prune, or run "skein service rm ${present.service}"`,
     leftover: `the file no longer declares ${arriving.service}, so remove it, or add it to the file again`,
+    twin: 'if one has replaced the other, remove the old one',
     undeclared: 'use another name or node, or mount it read-only',
   };
   return `${first[objection]}. To allow any number of writers, ${wayToShare([arriving, present])}`;

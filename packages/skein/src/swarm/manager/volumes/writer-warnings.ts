@@ -93,7 +93,8 @@ const meets = ({ place, nodeId, isEnforced }: Rival, node: string): boolean =>
   place.reach === 'node' ? nodeId === node : isEnforced;
 
 /** For writers that no rule keeps apart. */
-function adviceFor({ arriving, present }: Rival): string {
+function adviceFor({ objection, arriving, present }: Rival): string {
+  if (objection === 'twin') return remedyFor(objection, arriving, present);
   const isOneStack = arriving.stack !== '' && arriving.stack === present.stack;
   const limit = isOneStack
     ? 'to allow only the writers of the file, deploy it with "skein stack deploy --limit-writers"'

@@ -7,7 +7,7 @@ import { setImage } from '../testing/cluster.ts';
 import { type File, type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
 import { serviceName } from './data.ts';
 
-const steps = 25;
+const [rounds, steps] = [3, 25];
 const ways = {
   'stack deploy --compose': { release: '0.5.0', compose: true, records: true },
   'stack deploy': { release: '0.5.0', compose: false, records: true },
@@ -115,6 +115,8 @@ async function play(form: Form, way: (typeof ways)[keyof typeof ways], seed: num
   cluster.stops = () => true;
   cluster.settle();
   const { running, waiting } = cluster.settle();
+  // Rule 1 of the guide: another stack has made a copy of its own, so the user has to choose.
+  if (/^volume data has different copies/.test(waiting)) return oracle.judged;
   const wanted = Object.values(file).reduce((sum, replicas) => sum + replicas);
   assert.deepEqual([running.length, waiting, cluster.findings()], [wanted, '', []], [...history, waiting].join('\n'));
   return oracle.judged;
@@ -124,7 +126,7 @@ for (const [formName, form] of Object.entries(forms))
   test(`${formName}: only the writers of a file start, whatever the way of deploying and the commands`, async (t) => {
     let judged = 0;
     for (const [index, [wayName, way]] of Object.entries(ways).entries())
-      for (let round = 0; round < Number(process.env.ROUNDS ?? 3) && (way.records || form !== forms.NFS); round++)
+      for (let round = 0; round < rounds && (way.records || form !== forms.NFS); round++)
         judged += await play(form, way, testSeed() * 1_000 + round * 10 + index).catch((cause: unknown) => {
           throw new Error(wayName, { cause });
         });

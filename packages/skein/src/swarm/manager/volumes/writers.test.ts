@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { adoptDefaultsOf, setImage } from '../testing/cluster.ts';
-import { label } from '../testing/volume-specs.ts';
+import { adoptDefaultsOf, serviceSpec, setImage } from '../testing/cluster.ts';
+import { MovingCluster } from '../testing/moving-cluster.ts';
+import { constrain, label, withVolumes } from '../testing/volume-specs.ts';
 import { type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
 
 const compose = { compose: true };
@@ -16,7 +17,7 @@ function overlapsIn(cluster: WritingCluster): number[] {
   return counts;
 }
 
-for (const [name, form] of Object.entries(forms)) {
+for (const [name, form] of Object.entries<Form>(forms)) {
   test(`${name}: a replica beyond the file waits, the command says why, and both remedies work`, async () => {
     for (const remedy of [{ replicas: 2 }, { replicas: 1, policy: 'share' }]) {
       await using cluster = new WritingCluster(form);
@@ -50,8 +51,15 @@ for (const [name, form] of Object.entries(forms)) {
     cluster.settle();
     cluster.report(cluster.running()[0]?.id ?? '', TaskState.FAILED);
     assert.deepEqual(cluster.settle().running, ['shop_db.1']);
+    const nodeId = cluster.running()[0]?.nodeId;
+    // The scheduler would prefer the other node.
+    cluster.create(serviceSpec('crowd', { change: constrain(`node.id==${nodeId}`) }));
+    cluster.settle();
     cluster.deploy({ postgres: 1 }, { prune: true });
-    assert.deepEqual(cluster.settle(), runs('shop_postgres.1'));
+    assert.deepEqual(cluster.settle(), runs('crowd.1', 'shop_postgres.1'));
+    // Only the name leads a service to the node of its data.
+    if (!form.isRemote && form.source('shop_db') === form.source('shop_postgres'))
+      assert.equal(cluster.running(cluster.id('shop_postgres'))[0]?.nodeId, nodeId);
   });
 
   test(`${name}: with start-first, the old task stops first`, async () => {
@@ -143,6 +151,28 @@ test('outside of stacks, a path has one writer with the defaults of 0.5.0. Write
   assert.deepEqual(cluster.settle().running, ['db.1', 'db.2']);
   cluster.change('db', label('skein.volumes', 'share'));
   assert.deepEqual([cluster.settle(), cluster.findings()], [runs('db.1', 'db.2', 'db.3'), []]);
+});
+
+test("a service that Docker's client has renamed gets a warning, and another program of its stack does not", async () => {
+  await using cluster = new WritingCluster(forms['a named volume']);
+  cluster.deploy({ db: 1 }, { records: false });
+  assert.equal(cluster.deploy({ tool: 1 }, { records: false, change: (spec) => setImage(spec, 'tool') }), '');
+  cluster.settle();
+  const renamed = cluster.deploy({ postgres: 1 }, { records: false, change: (spec) => setImage(spec, 'ubuntu:24') });
+  assert.match(renamed, /^WARNING: shop_postgres.1 will write to .* beside shop_db.1.* remove the old one/);
+  assert.deepEqual([cluster.settle().waiting, cluster.findings().length], ['', 1]);
+  cluster.control.removeService(cluster.id('shop_db'));
+  assert.deepEqual([cluster.settle().waiting, cluster.findings()], ['', []]);
+});
+
+test('writers that have run together move together', async () => {
+  await using cluster = await MovingCluster.with(withVolumes('db', ['data'], { policy: 'share', replicas: 2 }));
+  adoptDefaultsOf(cluster, '0.5.0');
+  await cluster.until('both run', () => cluster.running().length === 2);
+  cluster.update(cluster.running()[0]?.serviceId ?? '', label('skein.volumes', 'wait'));
+  await cluster.startMove('n2');
+  await cluster.pass(30_000);
+  assert.deepEqual(cluster.containers(), ['n2', 'n2']);
 });
 
 test('replicas with a path on separate nodes get no warning', async () => {

@@ -7,7 +7,7 @@ import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { hasDefault } from '../defaults.ts';
 import { createdMs, isOnNode, isWanted } from '../tasks.ts';
-import { isPath, nodeName, slotName } from './claims.ts';
+import { claimsIn, isCurrent, isPath, Kind, nodeName, slotName } from './claims.ts';
 import { mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
 import { overlaps, type Place, placesOf } from './places.ts';
 import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './writer-rule.ts';
@@ -33,8 +33,13 @@ export interface Rival extends Conflict {
   readonly isEnforced: boolean;
 }
 
-/** Stored specs never change. */
+/** Stored services never change. */
 const labelsRead = new WeakMap<Service, Omit<Writer, 'slot' | 'isSurplus'>>();
+
+function programOf({ spec }: Service): string {
+  const { image = '', command, args, env } = spec?.task?.runtime.case === 'container' ? spec.task.runtime.value : {};
+  return JSON.stringify([image.replace(/(:[^/@]*)?(@.*)?$/, ''), command, args, env]);
+}
 
 function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
   const labels = service.spec?.annotations?.labels ?? {};
@@ -45,6 +50,7 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
   return {
     service: serviceName(service),
     stack: labels[stackLabel] ?? '',
+    program: programOf(service),
     wish: isShareImplied ? undefined : value,
     isShareImplied,
     declaration,
@@ -74,7 +80,8 @@ export function conflictOn(tx: ReadTransaction, arriving: Slot, present: Slot): 
   const isEnforced = [arriving, present].some(
     ({ service }) => policyOf(tx, service) === 'wait' || isGuarded(tx, service, { reach: 'node' }),
   );
-  return isEnforced ? conflictOf(arriving, present) : undefined;
+  const conflict = isEnforced ? conflictOf(arriving, present) : undefined;
+  return conflict?.objection === 'twin' ? undefined : conflict;
 }
 
 export function conflictOf(slot: Slot, other: Slot): Conflict | undefined {
@@ -120,10 +127,18 @@ export function holdersOf(tx: ReadTransaction, services: readonly Service[] = tx
 
 /** @returns whether the slot writes there already. Its next task then adds no writer. */
 export function holds(tx: ReadTransaction, { service, slot }: Slot, place: Place, nodeId?: string): boolean {
+  // A move takes all writers along.
+  const isMovedThere = claimsIn(tx)
+    .ofSlot(serviceName(service), slot)
+    .some(
+      (claim) =>
+        isCurrent(claim) && claim.kind === Kind.LOCAL && claim.volume === place.volume && claim.nodeId === nodeId,
+    );
+  const isAnyNode = nodeId === undefined || place.reach !== 'node' || isMovedThere;
   return holdersIn(tx, service).some(
     (holder) =>
       holder.slot === slot &&
-      (nodeId === undefined || place.reach !== 'node' || holder.nodeId === nodeId) &&
+      (isAnyNode || holder.nodeId === nodeId) &&
       placesOf(tx, holder).some((held) => overlaps(held, place)),
   );
 }
@@ -137,7 +152,8 @@ export function rivalsOf(tx: ReadTransaction, slot: SlotSpec, holders: readonly 
     const held = conflict ? placesOf(tx, holder) : [];
     const place = places.find((own) => held.some((each) => overlaps(own, each)));
     if (!conflict || !place) return [];
-    const isEnforced = [slot.service, service].some((each) => isGuarded(tx, each, place));
+    const isEnforced =
+      conflict.objection !== 'twin' && [slot.service, service].some((each) => isGuarded(tx, each, place));
     return { ...conflict, nodeId: holder.nodeId, place, isEnforced };
   });
 }
