@@ -181,7 +181,12 @@ export class DataPlacement {
     }
     const [home] = firm;
     if (home) {
-      const [nodeId = ''] = [...commonNodes(firm), ...home.nodeIds];
+      // Of several nodes with the data, one that is closed tells best why the task waits.
+      const [nodeId = ''] = [
+        ...commonNodes(firm).filter((id) => closed.has(id)),
+        ...commonNodes(firm),
+        ...home.nodeIds,
+      ];
       const moving = blockingMove(tx, slot, nodeId);
       if (moving) return { reason: moving };
       const load = this.#loads.find(({ node }) => node.id === nodeId);

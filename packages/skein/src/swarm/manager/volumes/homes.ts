@@ -8,7 +8,7 @@ import { askUser, decision } from './cases.ts';
 import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
 import { createdPaths, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
-import { isSlot, type PlacedWith, type User, usersOf } from './users.ts';
+import { isSlot, nodesOfFormerName, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
 export interface Home {
@@ -173,7 +173,10 @@ function ofPath(
 ): Home[] {
   const nodesWhere = (state: string): string[] =>
     [...inventories].flatMap(([nodeId, { paths }]) => (paths?.[volume] === state ? nodeId : []));
-  if (!shares(slot.service) || nodesWhere('shared').length > 0) return [];
+  if (nodesWhere('shared').length > 0) return [];
+  const former = nodesOfFormerName(tx, slot, users).filter((id) => !breaksConstraints(tx.get('node', id), slot));
+  if (former.length > 0) return [{ volume, nodeIds: former, origin: 'known' }];
+  if (!shares(slot.service)) return [];
   const fellows = users.filter((user) => sharedWith(slot).includes(volume) && ties(tx, user.kind, slot.service));
   const known = [...new Set(fellows.map(idOf))].filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (known.length > 0) return [{ volume, nodeIds: known, origin: 'known' }];
