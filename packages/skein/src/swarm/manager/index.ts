@@ -21,5 +21,5 @@ export { unlockKeyOf, withKnownKey } from './unlock-key.ts';
 export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';
 export { followsVolumesDefault, mountsOf, serviceName } from './volumes/data.ts';
 export { isPrunable } from './volumes/needs.ts';
-export { undeclaredWriters } from './volumes/writer-warnings.ts';
 export { type WireguardOffer, wireguardMetadata } from './wireguard.ts';
+export { undeclaredWriters } from './writers/warnings.ts';

@@ -12,6 +12,7 @@ import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { choose, hasDefault } from '../defaults.ts';
 import { checkVolumes } from '../deployment/check.ts';
+import { openSlots, placementWarnings } from '../deployment/forecast.ts';
 import { optionWarnings } from '../deployment/options.ts';
 import { serviceOf } from '../deployment/planned.ts';
 import { separateCopyWarning } from '../deployment/separate-copies.ts';
@@ -23,6 +24,7 @@ import {
   changeClaims,
   claimsIn,
   copiedBy,
+  describeVolume,
   isCurrent,
   isPath,
   isStale,
@@ -38,14 +40,12 @@ import {
 } from '../volumes/claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
 import { mountsOf, userOf } from '../volumes/data.ts';
-import { openSlots, placementWarnings } from '../volumes/forecast.ts';
 import { type Group, groupOf, tasksUsing } from '../volumes/groups.ts';
-import { describeVolume } from '../volumes/homes.ts';
 import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
-import { addedWriters, orderWarning, writerWarning } from '../volumes/writer-warnings.ts';
+import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 
@@ -291,7 +291,10 @@ export class VolumeControl implements VolumeRequests {
     const mayBeTied = ifValid((tx) => mayGainTie(tx, service, earlier)) === true;
     const addsWriter = ifValid((tx) => addedWriters(tx, spec).length > 0) === true;
     const paths = mounts.map(({ source }) => source).filter(isPath);
-    const { inventories } = await this.#ask(signal, { on: () => hasOptions || isOpen || mayBeTied || addsWriter, paths });
+    const { inventories } = await this.#ask(signal, {
+      on: () => hasOptions || isOpen || mayBeTied || addsWriter,
+      paths,
+    });
     const ofPlacement = ifValid((tx) => [
       ...(isOpen ? placementWarnings(tx, spec, inventories, this.#now()) : []),
       separateCopyWarning(tx, service, earlier) ?? [],

@@ -7,10 +7,10 @@ import { PlacementSchema, PortConfig_PublishMode } from '../../../base/swarmkit/
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, satisfiesPlacement } from '../tasks.ts';
-import { isPath, nodeName } from '../volumes/claims.ts';
+import { describeVolume, isPath, nodeName } from '../volumes/claims.ts';
 import type { Inventories } from '../volumes/copies.ts';
 import { dataOf, isMovable, type SlotSpec, serviceName, shares } from '../volumes/data.ts';
-import { commonNodes, conflictOf, describeVolume, homesOf, ownHome } from '../volumes/homes.ts';
+import { commonNodes, conflictOf, homesOf, ownHome } from '../volumes/homes.ts';
 import { GroupNodes } from './group-node.ts';
 import { optionWarnings } from './options.ts';
 import { serviceOf, slotsOf } from './planned.ts';

@@ -6,9 +6,10 @@ import { availableFilter, noBook } from '../scheduler/filters.ts';
 import type { NodeLoad } from '../scheduler/node-load.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { isJob, isOnNode, isWanted, satisfiesPlacement } from '../tasks.ts';
+import { describeVolume } from '../volumes/claims.ts';
 import type { Inventories } from '../volumes/copies.ts';
 import { dataOf, isMovable, mountsOf, serviceName } from '../volumes/data.ts';
-import { describeVolume, type Home, homesOf, nodeList, ownHome } from '../volumes/homes.ts';
+import { type Home, homesOf, nodeList, ownHome } from '../volumes/homes.ts';
 import { slotsOf, stackOf } from './planned.ts';
 import type { Sharing } from './sharing.ts';
 

@@ -7,10 +7,10 @@ import { cacheLabel, volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { failoverLabel } from '../failover.ts';
 import { satisfiesPlacement } from '../tasks.ts';
-import { isPath } from '../volumes/claims.ts';
+import { describeVolume, isPath } from '../volumes/claims.ts';
 import { copiesOf, type Inventories } from '../volumes/copies.ts';
 import { dataOf, mountsOf, policyOf, type SlotSpec, serviceName, shares, sourceOf } from '../volumes/data.ts';
-import { describeVolume, sharedWith } from '../volumes/homes.ts';
+import { sharedWith } from '../volumes/homes.ts';
 import { isOnSharedStorage } from './sharing.ts';
 
 /** More would not fit on a line. */

@@ -3,10 +3,10 @@ import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode, isOutdated, isWanted, setDesiredState } from '../tasks.ts';
-import { nodeName, slotName } from '../volumes/claims.ts';
+import { describeVolume, nodeName, slotName } from '../volumes/claims.ts';
 import { type SlotSpec, slotSpecOf } from '../volumes/data.ts';
-import { overlaps, type Place, placesOf } from '../volumes/places.ts';
-import { conflictOf, describePlace, isGuarded } from '../volumes/writers.ts';
+import { overlaps, type Place, placesOf } from '../writers/places.ts';
+import { conflictOf, isGuarded } from '../writers/rivals.ts';
 
 /** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
 export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string): string | undefined {
@@ -28,7 +28,7 @@ export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string
     const isUndone = isOutdated(tx, slot.service, task) && !isOutdated(tx, slot.service, last);
     if (isOwn && !isUndone) setDesiredState(tx, last.id, TaskState.SHUTDOWN);
     const name = slotName({ service: last.serviceAnnotations?.name ?? '', slot: last.slot });
-    return `waiting for ${name} on ${nodeName(tx, last.nodeId)} to stop: it writes to ${describePlace(place.volume)}`;
+    return `waiting for ${name} on ${nodeName(tx, last.nodeId)} to stop: it writes to ${describeVolume(place.volume)}`;
   }
   return undefined;
 }

@@ -3,7 +3,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, TableName, Tables } from '../../store/index.ts';
 import { newTask, setStatus } from '../tasks.ts';
 import { type SlotSpec, serviceName } from '../volumes/data.ts';
-import { barredByWriters } from '../volumes/writers.ts';
+import { barredByWriters } from '../writers/rivals.ts';
 import { type Choice, chooseExcept, chooseNode } from './choose.ts';
 import { type FilterContext, noBook } from './filters.ts';
 import { NodeLoad } from './node-load.ts';

@@ -21,7 +21,7 @@ import {
   holds,
   isGuarded,
   writerOf,
-} from '../volumes/writers.ts';
+} from '../writers/rivals.ts';
 import { type Choice, chooseExcept } from './choose.ts';
 import type { FilterContext } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';

@@ -16,7 +16,7 @@ import { mustWaitFor } from '../../spec/index.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';
 import { claimsIn, Kind } from '../volumes/claims.ts';
 import { serviceName } from '../volumes/data.ts';
-import { orderWarning, undeclaredWriters, writerWarning } from '../volumes/writer-warnings.ts';
+import { orderWarning, undeclaredWriters, writerWarning } from '../writers/warnings.ts';
 import { adoptDefaultsOf, TestCluster } from './cluster.ts';
 import { type Change, type Options, withVolumes } from './volume-specs.ts';
 

@@ -5,6 +5,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import type { WriteTransaction } from '../../store/index.ts';
 import { stateOf } from '../tasks.ts';
+import { conflictOn } from '../writers/rivals.ts';
 import { askUser, decision } from './cases.ts';
 import {
   claimsIn,
@@ -29,7 +30,6 @@ import { userOf } from './data.ts';
 import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
 import { noteChoice } from './roll-call.ts';
 import { placedOn, type User } from './users.ts';
-import { conflictOn } from './writers.ts';
 
 export interface Assignment {
   readonly volume: string;

@@ -73,6 +73,7 @@ export const isUndecided = ({ state }: VolumeClaim): boolean => state === State.
 /** @returns whether the copy need not exist yet, because the next task may create it. */
 export const isOrdered = ({ need }: Pick<VolumeClaim, 'need'>): boolean => need === Need.EMPTY || need === Need.ANY;
 export const isPath = (volume: string): boolean => volume.startsWith('/');
+export const describeVolume = (volume: string): string => `${isPath(volume) ? 'path' : 'volume'} ${volume}`;
 
 /** @returns whether the node has shown that its disk agrees with the claim. */
 export const isSettled = ({ data, need }: VolumeClaim): boolean => data !== '' && need === Need.EXISTING;

@@ -11,6 +11,7 @@ import {
 import type { ReadTransaction } from '../../store/index.ts';
 import { hasDefault } from '../defaults.ts';
 import { newVolume } from '../tasks.ts';
+import { stopsFirst } from '../writers/rivals.ts';
 import { askUser, decision } from './cases.ts';
 import {
   claimsIn,
@@ -31,7 +32,6 @@ import { copiesOf, copyIn, generationsOf, type Inventories, wasRemoved } from '.
 import { type Datum, dataOf, kindOf, mountsOf, type SlotSpec, serviceName } from './data.ts';
 import { hostsOf } from './homes.ts';
 import { isSlot, type PlacedWith } from './users.ts';
-import { stopsFirst } from './writers.ts';
 
 /** More names would not help. */
 const namedNodes = 3;

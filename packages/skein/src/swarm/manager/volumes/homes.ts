@@ -5,7 +5,7 @@ import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
-import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
+import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
 import { createdPaths, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
 import { isSlot, nodesOfFormerName, type PlacedWith, type User, usersOf } from './users.ts';
@@ -201,8 +201,6 @@ const idOf = ({ nodeId }: { nodeId: string }): string => nodeId;
 /** @returns the nodes that are a home of all the volumes. */
 export const commonNodes = ([first, ...rest]: readonly Home[]): string[] =>
   first?.nodeIds.filter((nodeId) => rest.every(({ nodeIds }) => nodeIds.includes(nodeId))) ?? [];
-
-export const describeVolume = (volume: string): string => `${isPath(volume) ? 'path' : 'volume'} ${volume}`;
 
 export const nodeList = (tx: ReadTransaction, nodeIds: readonly string[]): string =>
   nodeIds

@@ -12,6 +12,7 @@ import { decision } from './cases.ts';
 import {
   claimsIn,
   claimsOn,
+  describeVolume,
   isCurrent,
   isPath,
   isSettled,
@@ -29,7 +30,6 @@ import { copyIn, type Inventories, wasRemoved } from './copies.ts';
 import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from './data.ts';
 import { disagreementOf } from './disagreement.ts';
 import { type Group, groupOf } from './groups.ts';
-import { describeVolume } from './homes.ts';
 import { rollCallObstacle } from './roll-call.ts';
 import { placedOn } from './users.ts';
 

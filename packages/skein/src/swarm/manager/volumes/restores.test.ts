@@ -107,10 +107,7 @@ test('a forgotten slot that takes the copy of another service keeps track of its
   swarm.nodes.get('n3').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'gone.1' } });
   await swarm.forgetClaims();
   await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' }));
-  assert.deepEqual(
-    [swarm.ps(), await swarm.ls()],
-    ['n3 RUNNING', ['data n1 left', 'data n2 left', 'data n3 current']],
-  );
+  assert.deepEqual([swarm.ps(), await swarm.ls()], ['n3 RUNNING', ['data n1 left', 'data n2 left', 'data n3 current']]);
 });
 
 test('a forgotten slot returns to the copy that names it, also if a reader was there first', async () => {

@@ -2,10 +2,10 @@
 import type { ExpectedVolume, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
+import { conflictOn, explainConflict, writerOf } from '../writers/rivals.ts';
 import { claimsIn, isCurrent, Kind, nodeName, Role } from './claims.ts';
 import { copiesOf, type Inventories } from './copies.ts';
 import { dataOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
-import { conflictOn, explainConflict, writerOf } from './writers.ts';
 
 export type User = Pick<VolumeClaim, 'service' | 'slot' | 'nodeId' | 'kind' | 'role'> & {
   readonly userId?: string;

@@ -1,21 +1,17 @@
 /** Tells the user of writers that no file or label allows: in the command that adds one, and in the doctor. */
-import { create } from '@bufbuild/protobuf';
 import { rivalWriterIn } from '../../../base/containers/task-waits.ts';
-import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
+import { serviceOf, slotsOf } from '../deployment/planned.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { isServing } from '../tasks.ts';
-import { slotsOf } from './check.ts';
-import { Role, slotName } from './claims.ts';
-import type { Inventories } from './copies.ts';
-import { dataOf, policyOf, type SlotSpec, serviceName, slotSpecOf } from './data.ts';
+import { describeVolume, Role, slotName } from '../volumes/claims.ts';
+import type { Inventories } from '../volumes/copies.ts';
+import { dataOf, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { placesOf } from './places.ts';
-import { remedyFor, wayToShare } from './writer-rule.ts';
 import {
   barredBy,
-  describePlace,
   type Holder,
   holdersOf,
   holds,
@@ -24,10 +20,8 @@ import {
   rivalsOf,
   whereIs,
   writerOf,
-} from './writers.ts';
-
-const serviceOf = (tx: ReadTransaction, spec: ServiceSpec): Service =>
-  create(ServiceSchema, { id: tx.findByName('service', spec.annotations?.name ?? '')?.id ?? 'new', spec });
+} from './rivals.ts';
+import { remedyFor, wayToShare } from './rule.ts';
 
 export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined): string | undefined {
   const startsFirst = [spec?.update, spec?.rollback].some(
@@ -41,11 +35,11 @@ export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined)
   const guarded = places.find((place) => isGuarded(tx, service, place));
   const exclusive = guarded ?? (policyOf(tx, service) === 'wait' ? tied : undefined);
   if (exclusive)
-    return `WARNING: despite start-first, the old task of ${serviceName(service)} stops first, because ${describePlace(exclusive.volume)} has one writer: to let both write, ${wayToShare([writerOf(slot)])}`;
+    return `WARNING: despite start-first, the old task of ${serviceName(service)} stops first, because ${describeVolume(exclusive.volume)} has one writer: to let both write, ${wayToShare([writerOf(slot)])}`;
   // The successor of a task with a plugin's volume always waits.
   const common = dataOf(tx, slot).length > 0 && places.find(({ reach }) => reach === 'node');
   if (!common) return undefined;
-  return `WARNING: with start-first, two tasks of ${serviceName(service)} write to ${describePlace(common.volume)} at once: for a database, use stop-first`;
+  return `WARNING: with start-first, two tasks of ${serviceName(service)} write to ${describeVolume(common.volume)} at once: for a database, use stop-first`;
 }
 
 /** @returns the slots that the spec gives data which they do not write yet, if another slot may be in their way. */

@@ -5,7 +5,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { testSeed } from '../../../base/testing.ts';
 import { setImage } from '../testing/cluster.ts';
 import { type File, type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
-import { serviceName } from './data.ts';
+import { serviceName } from '../volumes/data.ts';
 
 const [rounds, steps] = [3, 25];
 const ways = {

@@ -1,13 +1,13 @@
 /** Warnings for the command that creates or changes a service: where its tasks will not get the data that the user may expect. */
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { serviceOf, slotsOf } from '../deployment/planned.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { newVolume } from '../tasks.ts';
-import { Kind, Role, slotName } from './claims.ts';
-import type { Inventories } from './copies.ts';
-import { dataOf, isMovable, type SlotSpec, serviceName } from './data.ts';
-import { ownHome } from './homes.ts';
+import { Kind, Role, slotName } from '../volumes/claims.ts';
+import type { Inventories } from '../volumes/copies.ts';
+import { dataOf, isMovable, type SlotSpec, serviceName } from '../volumes/data.ts';
+import { ownHome } from '../volumes/homes.ts';
+import { serviceOf, slotsOf } from './planned.ts';
 
 /** Further slots have little new to say. */
 const maximumWarnings = 3;

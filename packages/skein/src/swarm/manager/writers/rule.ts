@@ -1,5 +1,6 @@
 /** The rule of one writer: which two slots may write to the same data. Pure. */
 import { type Declaration, skeinLabels } from '../../../base/labels/index.ts';
+import { decision } from '../volumes/cases.ts';
 
 /** A slot that writes, with what its service's labels say. */
 export interface Writer {
@@ -31,22 +32,47 @@ export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undecl
 
 export const asksToShare = ({ wish }: Writer): boolean => wish === 'share' || wish === 'follow';
 
-/** The first case that fits decides. @returns undefined if `arriving` may write beside `present`. */
+interface Pair {
+  readonly arriving: Writer;
+  readonly present: Writer;
+  readonly isOneService: boolean;
+  readonly isOneStack: boolean;
+  /** The newer record of the two services. */
+  readonly file: Declaration | undefined;
+}
+
+export const writersQuestion = 'May a slot write beside another?';
+
+const verdictOn = decision<Pair, Objection | 'allowed'>(
+  writersQuestion,
+  {
+    // Its tasks take turns, which is not this rule's concern.
+    'both are the same slot': ({ isOneService, arriving, present }) =>
+      isOneService && arriving.slot === present.slot && 'allowed',
+    'both labels ask to share': ({ arriving, present }) => asksToShare(arriving) && asksToShare(present) && 'allowed',
+    'a label asks for one writer': ({ arriving, present }) => [arriving.wish, present.wish].includes('wait') && 'alone',
+    'both are replicas of a service in a file': ({ isOneService, file, arriving, present }) =>
+      isOneService && file && (arriving.isSurplus || present.isSurplus ? 'surplus' : 'allowed'),
+    // Without a record, the services of a stack count as those of one file.
+    'their stack has no record': ({ isOneStack, file, arriving, present }) =>
+      isOneStack && !file && (arriving.program === present.program ? 'twin' : 'allowed'),
+    'the file no longer has the arriving service': ({ isOneStack, file, arriving }) =>
+      isOneStack && !file?.services.includes(arriving.service) && 'leftover',
+    'the file no longer has the present service': ({ isOneStack, file, present }) =>
+      isOneStack && !file?.services.includes(present.service) && 'successor',
+    'the file has both services': ({ isOneStack, arriving }) =>
+      isOneStack && (arriving.isSurplus && !asksToShare(arriving) ? 'surplus' : 'allowed'),
+  },
+  () => 'undeclared',
+);
+
+/** @returns undefined if `arriving` may write beside `present`. */
 export function objectionTo(arriving: Writer, present: Writer): Objection | undefined {
   const isOneService = arriving.service === present.service;
+  const isOneStack = !isOneService && arriving.stack !== '' && arriving.stack === present.stack;
   const file = newerOf(arriving.declaration, present.declaration);
-  // A slot's tasks take turns, which is not this rule's concern.
-  if (isOneService && arriving.slot === present.slot) return undefined;
-  if (asksToShare(arriving) && asksToShare(present)) return undefined;
-  if (arriving.wish === 'wait' || present.wish === 'wait') return 'alone';
-  if (isOneService && !file) return 'undeclared';
-  if (isOneService) return arriving.isSurplus || present.isSurplus ? 'surplus' : undefined;
-  if (arriving.stack === '' || arriving.stack !== present.stack) return 'undeclared';
-  // Without a record, the services of a stack count as those of one file.
-  if (!file) return arriving.program === present.program ? 'twin' : undefined;
-  if (!file.services.includes(arriving.service)) return 'leftover';
-  if (!file.services.includes(present.service)) return 'successor';
-  return arriving.isSurplus && !asksToShare(arriving) ? 'surplus' : undefined;
+  const verdict = verdictOn({ arriving, present, isOneService, isOneStack, file });
+  return verdict === 'allowed' ? undefined : verdict;
 }
 
 const newerOf = (a: Declaration | undefined, b: Declaration | undefined): Declaration | undefined =>

@@ -7,10 +7,10 @@ import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { hasDefault } from '../defaults.ts';
 import { createdMs, isOnNode, isWanted } from '../tasks.ts';
-import { claimsIn, isCurrent, isPath, Kind, nodeName, slotName } from './claims.ts';
-import { mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
+import { claimsIn, describeVolume, isCurrent, Kind, nodeName, slotName } from '../volumes/claims.ts';
+import { mountsOf, policyOf, type SlotSpec, serviceName } from '../volumes/data.ts';
 import { overlaps, type Place, placesOf } from './places.ts';
-import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './writer-rule.ts';
+import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './rule.ts';
 
 const stackLabel = 'com.docker.stack.namespace';
 
@@ -95,14 +95,12 @@ export const stopsFirst = (tx: ReadTransaction, slot: SlotSpec, volume: string):
   policyOf(tx, slot.service) === 'wait' ||
   placesOf(tx, slot).some((place) => place.volume === volume && isGuarded(tx, slot.service, place));
 
-export const describePlace = (volume: string): string => `${isPath(volume) ? 'path' : 'volume'} ${volume}`;
-
 /** @param where such as `volume data on node1`. @returns the text for a task that waits. */
 export const explainConflict = (where: string, { objection, arriving, present }: Conflict): string =>
   `${where} belongs to ${slotName(present)}${secondWriter}: ${remedyFor(objection, arriving, present)}`;
 
 export const whereIs = (tx: ReadTransaction, { place, nodeId }: Rival): string =>
-  describePlace(place.volume) + (place.reach === 'node' ? ` on ${nodeName(tx, nodeId)}` : '');
+  describeVolume(place.volume) + (place.reach === 'node' ? ` on ${nodeName(tx, nodeId)}` : '');
 
 /** A slot holds the data of its last task until it is scaled away. Otherwise a rival would slip in at each restart. */
 function holdersIn(tx: ReadTransaction, service: Service): Holder[] {

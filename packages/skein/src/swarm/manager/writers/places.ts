@@ -4,8 +4,8 @@ import { isSystemPath } from '../../../base/host/system-path.ts';
 import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import { cacheLabel, isSharedStorage } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { claimsIn, isCurrent, Kind } from './claims.ts';
-import { kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, serviceName, sourceOf } from './data.ts';
+import { claimsIn, isCurrent, Kind } from '../volumes/claims.ts';
+import { kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, serviceName, sourceOf } from '../volumes/data.ts';
 
 export interface Place {
   /** The volume's name, or the source of a bind mount. */
