@@ -103,6 +103,12 @@ async function bundleSkein(): Promise<string[]> {
   });
   await build({
     ...modules,
+    entryPoints: ['packages/skein/src/tasks/volumes/patch/main.ts'],
+    outfile: join(outdir, 'volume-patch.js'),
+    plugins: [onlyUsedModules],
+  });
+  await build({
+    ...modules,
     entryPoints: ['packages/skein/src/base/engine-api/own-answers.ts'],
     outfile: join(outdir, 'own-answers.js'),
   });

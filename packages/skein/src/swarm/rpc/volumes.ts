@@ -63,6 +63,8 @@ export const volumeOrder = z.discriminatedUnion('op', [
     from: z.string(),
     isLast: z.boolean(),
     replace: z.array(name),
+    /** The manager reads a `CopyProgress`, and not only a number of bytes. */
+    withShare: z.boolean().optional(),
   }),
   z.object({
     op: z.literal('install'),
@@ -83,13 +85,26 @@ export const volumeOrder = z.discriminatedUnion('op', [
 export type VolumeOrder = z.infer<typeof volumeOrder>;
 type Fields<Op> = Omit<Extract<VolumeOrder, { op: Op }>, 'op'>;
 
-/** `changes` lists the files that changed since a time of the source's clock, and `directories` all directories. `rsync` runs rsync's daemon. */
+/**
+ * `changes` lists the files that changed since a time of the source's clock, and `directories` all directories. `rsync` runs
+ * rsync's daemon. `patches` sends the changed blocks of large files.
+ */
 export const pullRequest = z.object({
   move,
   volume: name,
-  part: z.enum(['changes', 'directories', 'rsync']),
+  part: z.enum(['changes', 'directories', 'rsync', 'patches']),
   since: z.number().optional(),
+  /** The target can ask for patches. */
+  patches: z.boolean().optional(),
 });
+
+const progressShape = z.object({
+  /** What the round has copied so far. */
+  bytes: z.number(),
+  /** How much of the round is done, from 0 to 1. The target knows that only for a round that copies changes. */
+  share: z.number().optional(),
+});
+export type CopyProgress = z.infer<typeof progressShape>;
 
 const volumeShape = z.object({
   name,
@@ -143,16 +158,19 @@ export class NodeVolumes {
     return { ...hostShape.parse(host), volumes };
   }
 
-  /** Brings the target's copy up to date once. @param progress gets the bytes that were copied so far. */
+  /** Brings the target's copy up to date once. */
   async copy(
     { from, replace, to, expected, successor, ...common }: Fields<'grant'> & Fields<'fetch'>,
     signal: AbortSignal,
-    progress: (bytes: number) => void,
+    progress: (bytes: number, share?: number) => void,
   ): Promise<void> {
     using source = await this.#open(from, { op: 'grant', ...common, to, expected, successor }, signal);
     await source.expect(volumeFrames.done);
-    using target = await this.#open(to, { op: 'fetch', ...common, from, replace }, signal);
-    const fetched = readItems(target, (bytes) => progress(z.number().parse(bytes)));
+    using target = await this.#open(to, { op: 'fetch', ...common, from, replace, withShare: true }, signal);
+    const fetched = readItems(target, (item) => {
+      const { bytes, share } = progressShape.parse(typeof item === 'number' ? { bytes: item } : item);
+      progress(bytes, share);
+    });
     await Promise.all([fetched.then(() => source.send(volumeFrames.done)), source.expect(volumeFrames.done)]);
   }
 

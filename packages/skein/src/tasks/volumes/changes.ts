@@ -2,17 +2,24 @@
  * Finds what has changed in a volume. rsync goes by size and modification time, and so misses some changes: those right after it
  * has read a file, those of programs that restore the time, and directories that change places.
  */
+import { createReadStream, createWriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { pipeline } from 'node:stream/promises';
 import * as z from 'zod';
 import { identityShape, type VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import type { Volume } from '../../runtime/container/types.ts';
 import { type Channel, sendStream, volumeFrames } from '../../swarm/rpc/index.ts';
+import { nameEncoding } from './beneath.ts';
 import { flush, run, start, untilEnded } from './executables.ts';
 
 /** File systems round their times down, and the kernel's clock for them lags. */
 const timeMarginMs = 1_000;
 /** The unit of find's `%b`. */
 const blockBytes = 512;
+/** A file of more than this is large. */
+const largeBytes = 1024 * 1024;
+/** The target keeps their names in memory. rsync copies any further ones. */
+const mostLargeFiles = 50_000;
 
 /** Earlier releases send only the first three. */
 export const offerShape = z.object({
@@ -23,6 +30,8 @@ export const offerShape = z.object({
   listsDirectories: z.boolean().optional(),
   /** How much of the large files is data, and not holes. */
   filledShare: z.number().optional(),
+  /** The list has the form of `ListedFile`, and the source serves patches. */
+  patches: z.boolean().optional(),
 });
 export type Offer = z.infer<typeof offerShape>;
 
@@ -35,27 +44,76 @@ async function sendOutput(channel: Channel, words: readonly string[]): Promise<v
   await sendStream(channel, untilEnded(stdout, ended));
 }
 
-/** Sends the offer, and the files whose inode has changed. */
+/** Sends the offer, and the files whose inode has changed. For a target that `patches`, it adds all large files. */
 export async function sendChanges(
   channel: Channel,
   { Mountpoint: path, Labels: labels, CreatedAt: createdAt }: Volume,
   identity: VolumeIdentity | undefined,
-  since: number | undefined,
+  { since, patches = false }: { readonly since?: number | undefined; readonly patches?: boolean | undefined },
   isLast: boolean,
 ): Promise<void> {
   const now = Date.now();
   // A write to a mapped file only changes the inode if the page was clean.
   if (!isLast) await flush(path, channel.closed);
-  const offer: Offer = { now, labels: labels ?? {}, createdAt, identity, listsDirectories: true };
+  const offer: Offer = { now, labels: labels ?? {}, createdAt, identity, listsDirectories: true, patches };
   // The tasks wait for the last round, which has little left to send.
   if (!isLast) offer.filledShare = await filledShareOf(path, channel.closed);
   await channel.sendJson(volumeFrames.item, offer);
-  if (since === undefined) return await channel.send(volumeFrames.data);
-  await sendOutput(channel, findIn(path, '-type', 'f', '-newerct', timeOf(since - timeMarginMs), '-printf', './%P\\0'));
+  const changed = since === undefined ? ['-false'] : ['-newerct', timeOf(since - timeMarginMs)];
+  const large = ['-size', `+${largeBytes}c`];
+  const print = (state: string): string[] => ['-printf', `${state} %i %s ./%P\\0`];
+  const tests = patches
+    ? ['(', ...changed, ...print('changed'), '-o', ...large, ...print('same'), ')']
+    : [...changed, '-printf', './%P\\0'];
+  await sendOutput(channel, findIn(path, '-type', 'f', ...tests));
+}
+
+export interface ListedFile {
+  readonly hasChanged: boolean;
+  readonly inode: string;
+  readonly size: number;
+  readonly name: string;
+}
+
+async function* readList(path: string): AsyncIterable<ListedFile> {
+  let rest = '';
+  for await (const text of createReadStream(path, nameEncoding)) {
+    const entries = (rest + text).split('\0');
+    rest = entries.pop() ?? '';
+    for (const entry of entries) {
+      const [, state, inode = '', size, name = ''] = /^(changed|same) (\d+) (\d+) (.+)$/s.exec(entry) ?? [];
+      if (!state) throw new Error(`${path} has the invalid entry ${JSON.stringify(entry)}`);
+      yield { hasChanged: state === 'changed', inode, size: Number(size), name };
+    }
+  }
+}
+
+/** @returns the large files of a list, and the size of all changed ones. */
+export async function summarize(list: string): Promise<{ large: ListedFile[]; changedBytes: number }> {
+  const changed: ListedFile[] = [];
+  const same: ListedFile[] = [];
+  let changedBytes = 0;
+  for await (const file of readList(list)) {
+    const group = file.hasChanged ? changed : same;
+    if (file.size > largeBytes && group.length < mostLargeFiles) group.push(file);
+    if (file.hasChanged) changedBytes += file.size;
+  }
+  return { large: [...changed, ...same], changedBytes };
+}
+
+/** Writes the names of a list's changed files for rsync. */
+export async function writeChanges(list: string, except: ReadonlySet<string>, changes: string): Promise<void> {
+  async function* names(): AsyncIterable<string> {
+    for await (const { hasChanged, name } of readList(list)) if (hasChanged && !except.has(name)) yield `${name}\0`;
+  }
+  await pipeline(names, createWriteStream(changes, nameEncoding));
 }
 
 async function filledShareOf(path: string, signal: AbortSignal): Promise<number> {
-  const { stdin, stdout, ended } = start(findIn(path, '-type', 'f', '-size', '+1M', '-printf', '%s %b\\n'), signal);
+  const { stdin, stdout, ended } = start(
+    findIn(path, '-type', 'f', '-size', `+${largeBytes}c`, '-printf', '%s %b\\n'),
+    signal,
+  );
   stdin.end();
   let [filled, all] = [1, 1];
   for await (const line of createInterface({ input: stdout })) {

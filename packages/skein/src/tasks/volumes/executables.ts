@@ -40,7 +40,7 @@ export function start(
     if (code === 0 || (code !== null && tolerated.includes(code))) return;
     const text =
       complaints.trim().split('\n').slice(0, 2).join('; ') || `${file} ended with ${killer ?? `exit code ${code}`}`;
-    throw new SkeinError(/No space left/.test(complaints) ? 'Conflict' : 'Unavailable', text);
+    throw new SkeinError(/No space left/i.test(complaints) ? 'Conflict' : 'Unavailable', text);
   };
   const ended = wait();
   // Callers may first wait for a stream.

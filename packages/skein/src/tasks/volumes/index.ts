@@ -1,3 +1,3 @@
-/** volumes: a node's side of listing, moving, exporting and importing volumes. rsync and tar do the copying. */
+/** volumes: a node's side of listing, moving, exporting and importing volumes. rsync, tar and `patch/` do the copying. */
 export { VolumeNeeds } from './needs.ts';
 export { serveVolumes } from './server.ts';

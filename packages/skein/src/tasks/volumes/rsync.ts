@@ -1,24 +1,17 @@
-/** The two ends of a copy between nodes. The target runs rsync's client, and the source its daemon, confined to the volume. */
-import { createWriteStream, existsSync, readFileSync, statSync } from 'node:fs';
+/** The two ends of rsync between nodes. The target runs its client, and the source its daemon, confined to the volume. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { finished, pipeline } from 'node:stream/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { removeDurably, renameDurably, writeDurably } from '../../base/state/index.ts';
+import { finished } from 'node:stream/promises';
 import type { Volume } from '../../runtime/container/types.ts';
-import { type Channel, readStream, volumeFrames } from '../../swarm/rpc/index.ts';
-import { addReplacedDirectories, type Offer, offerShape } from './changes.ts';
-import { flush, relay, run, start } from './executables.ts';
+import type { Channel } from '../../swarm/rpc/index.ts';
+import { relay, run, start } from './executables.ts';
 
 /** rsync's exit codes for files that changed or vanished while it read them. */
 const liveChanges = [23, 24];
-/** Data is written out meanwhile, so that the flush at the end is short. */
-const flushPauseMs = 500;
-/** A volume is compressed on the way if less of its large files is data. Otherwise, that would only cost time. */
+/** A volume has large holes if less of its large files is data. */
 const sparseShare = 0.75;
-const bootIdPath = '/proc/sys/kernel/random/boot_id';
 
 const options = [
   ...['--archive', '--hard-links', '--acls', '--sparse', '--numeric-ids', '--force'],
@@ -58,67 +51,46 @@ export async function serveRsync(channel: Channel, { Mountpoint: path }: Volume)
   }
 }
 
-export interface Pull {
-  /** For what has to be remembered. */
+/** A run of the client. */
+export interface Pass {
+  /** It is locked meanwhile. */
   readonly directory: string;
   /** The copy. */
   readonly data: string;
-  readonly open: (part: 'changes' | 'directories' | 'rsync', since?: number) => Promise<Channel>;
   /** Nothing writes to the source any more. */
   readonly isLast: boolean;
-  readonly progress: (bytes: number) => void;
   readonly signal: AbortSignal;
 }
 
-/** Brings a copy up to date, and writes it to disk. It can be repeated after any interruption. */
-export async function pull(order: Pull): Promise<Offer> {
-  const { directory, open, signal } = order;
-  const [sincePath, changesPath] = [join(directory, 'since'), join(directory, 'changes')];
-  const since = existsSync(sincePath) ? Number(readFileSync(sincePath, 'utf8')) : undefined;
-  using channel = await open('changes', since);
-  const offer = await channel.expectJson(volumeFrames.item, offerShape);
-  await pipeline(readStream(channel), createWriteStream(changesPath));
-  const [knownPath, listedPath] = [join(directory, 'directories'), join(directory, 'directories.new')];
-  if (offer.listsDirectories) {
-    using listing = await open('directories', since);
-    await pipeline(readStream(listing), createWriteStream(listedPath, { flush: true }));
-    if (since === undefined) renameDurably(listedPath, knownPath);
-    else await addReplacedDirectories(knownPath, listedPath, changesPath, signal);
-  }
-  if (since === undefined) await writeDurably(sincePath, String(offer.now));
-  // After a power cut in an earlier round, a file may have its size and time, but not its content.
-  const [unflushedPath, boot] = [join(directory, 'unflushed'), readFileSync(bootIdPath, 'utf8')];
-  if (!existsSync(unflushedPath)) await writeDurably(unflushedPath, boot);
-  const doubts = readFileSync(unflushedPath, 'utf8') === boot ? [] : ['--checksum'];
-  // rsync sends a hole as zeros, and counts them.
-  const { filledShare = 1 } = offer;
-  const holes = filledShare < sparseShare ? ['--compress', '--compress-level=1'] : [];
-  const progress = (bytes: number): void => order.progress(Math.round(bytes * filledShare));
-  const changed = ['--recursive', '--ignore-times', '--ignore-missing-args', '--from0', `--files-from=${changesPath}`];
-  const hasChanges = statSync(changesPath).size > 0;
-  const first = hasChanges
-    ? await runClient(order, [...changed, ...holes, ...(await literalNames(signal))], progress)
-    : 0;
-  await runClient(order, ['--delete', ...doubts, ...holes], (bytes) => progress(first + bytes));
-  await flush(directory, signal);
-  removeDurably(unflushedPath);
-  if (existsSync(listedPath)) renameDurably(listedPath, knownPath);
-  await writeDurably(sincePath, String(offer.now));
-  return offer;
-}
+/** The client's options for each kind of pass. */
+export const passes = {
+  /** Copies the files and directories of a list, whatever their size and time. */
+  listed: async (list: string, signal: AbortSignal): Promise<string[]> => [
+    ...['--recursive', '--ignore-times', '--ignore-missing-args', '--from0', `--files-from=${list}`],
+    ...(await literalNames(signal)),
+  ],
+  /** Copies all that differs in size or time, and corrects all attributes. */
+  whole: ['--delete'],
+  /** Only removes what the source no longer has. */
+  removals: ['--delete', '--existing', '--ignore-existing'],
+};
+
+/** rsync sends a hole as zeros. So a volume with large holes is compressed on the way. Otherwise, that would only cost time. */
+export const optionsForHoles = (filledShare: number): string[] =>
+  filledShare < sparseShare ? ['--compress', '--compress-level=1'] : [];
 
 /** Since 3.2.5, rsync reads the names of `--files-from` as patterns, and refuses files that do not match them. */
 async function literalNames(signal: AbortSignal): Promise<string[]> {
   return (await run(['rsync', '--help'], signal)).includes('--trust-sender') ? ['--trust-sender'] : [];
 }
 
-/** @returns the bytes of the files that it has copied. */
-async function runClient(
-  { directory, data, open, isLast, signal }: Pull,
+/** @param progress gets the bytes of the files that it has copied, with their holes. */
+export async function runClient(
+  channel: Channel,
+  { directory, data, isLast, signal }: Pass,
   more: readonly string[],
-  progress: Pull['progress'],
-): Promise<number> {
-  using channel = await open('rsync');
+  progress: (bytes: number) => void,
+): Promise<void> {
   const peer = await channel.raw();
   // The rsync of a killed daemon may need a moment to notice.
   const words = ['flock', '--no-fork', directory, 'rsync', ...options, ...more, 'source::volume/', `${data}/`];
@@ -135,15 +107,9 @@ async function runClient(
   });
   try {
     relay(peer, remote, remote);
-    await Promise.all([ended, flushUntil(ended, directory, signal)]);
+    await ended;
   } finally {
     // Ends rsync, also if the channel broke.
     remote.destroy();
   }
-  return bytes;
-}
-
-async function flushUntil(ended: Promise<void>, directory: string, signal: AbortSignal): Promise<void> {
-  while (await Promise.race([ended.then(() => false), sleep(flushPauseMs, true, { signal })]))
-    await flush(directory, signal);
 }

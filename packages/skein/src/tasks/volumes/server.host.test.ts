@@ -1,86 +1,15 @@
-/** Two nodes in one process, with real volumes and rsync. Only the network is a fake. */
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { duplexPair, Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { EventBus, silentLogger } from '../../base/index.ts';
-import { partOf } from '../../base/testing.ts';
-import { VolumeStore } from '../../runtime/container/mounts/volume-store.ts';
-import {
-  type Caller,
-  Channel,
-  type ChannelHandler,
-  type NodeChannels,
-  NodeVolumes,
-  pullChannel,
-  volumeFrames,
-  volumesChannel,
-} from '../../swarm/rpc/index.ts';
-import { serveVolumes } from './index.ts';
-import type { VolumeRuntime } from './inventory.ts';
-
-const { signal } = new AbortController();
-
-async function twoNodes() {
-  const directory = mkdtempDisposableSync(join(tmpdir(), 'skein-volumes-'));
-  const handlers = new Map<string, ChannelHandler>();
-  const as = (nodeId: string) =>
-    partOf<NodeChannels>({
-      serve: (name, handler) => void handlers.set(`${nodeId} ${name}`, handler),
-      open: async (target, name, request, abort) => {
-        const [near, far] = duplexPair();
-        near.once('close', () => far.destroy());
-        far.once('close', () => near.destroy());
-        const served = new Channel(far);
-        void served.serve(() =>
-          (handlers.get(`${target} ${name}`) ?? assert.fail(name))(request, partOf<Caller>({ nodeId }), served),
-        );
-        return new Channel(near).closeOn(abort);
-      },
-    });
-  const start = (nodeId: string) => {
-    const volumes = new VolumeStore(join(directory.path, nodeId), new EventBus(), () => []);
-    const mayOrder = (caller: Caller) => caller.nodeId === 'manager';
-    serveVolumes({
-      queries: as(nodeId),
-      runtime: partOf<VolumeRuntime>({ volumes, running: () => [] }),
-      mayOrder,
-      logger: silentLogger(),
-    });
-    return volumes;
-  };
-  const [a, b] = [start('a'), start('b')];
-  for (const name of ['data', 'other']) await a.create({ name, driver: '', labels: { team: 'shop' }, options: {} });
-  const manager = new NodeVolumes(as('manager'));
-  const move = { move: 'm1', volumes: ['data'], replace: [] };
-  return {
-    a,
-    b,
-    as,
-    manager,
-    copy: (isLast: boolean) => manager.copy({ ...move, from: 'a', to: 'b', isLast }, signal, () => {}),
-    /** A whole move, as a manager of this release orders it. */
-    async move(from: string, to: string, generation: number, replace: string[] = []) {
-      const common = { move: `m${generation}`, volumes: ['data'], replace };
-      const expected = [{ volume: 'data', data: '', generation: 0, need: 0 }];
-      const successor = { how: 'moved', nodeId: to, node: to, generation } as const;
-      for (const isLast of [false, true])
-        await manager.copy({ ...common, from, to, isLast, expected, successor }, signal, () => {});
-      await manager.order(to, { op: 'install', ...common, generation }, signal);
-    },
-    install: () => manager.order('b', { op: 'install', ...move }, signal),
-    sh: (node: string, script: string, name = 'data') =>
-      execFileSync('sh', ['-ec', script], { cwd: join(directory.path, node, name, '_data'), encoding: 'utf8' }),
-    [Symbol.dispose]: () => directory.remove(),
-  };
-}
+import { NodeVolumes, pullChannel, volumeFrames, volumesChannel } from '../../swarm/rpc/index.ts';
+import { signal, twoNodes } from './testing.ts';
 
 /** The attributes are a user's, a file capability, and an ACL that lets user 1000 read. */
 const fill = `mkdir -p dir/empty; echo one >file; ln file dir/hard; ln -s /etc/passwd link; mkfifo pipe; mknod null c 1 3
@@ -182,8 +111,9 @@ test("a volume is not removed from below a user's mount", async () => {
 test('a move sees what a program writes to a mapped file', async () => {
   using nodes = await twoNodes();
   const script = `import mmap, sys
-open('map', 'wb').write(bytes(4096)); f = open('map', 'r+b'); m = mmap.mmap(f.fileno(), 0)
-for line in sys.stdin: m[0:1] = line[0].encode(); print(flush=True)`;
+def mapped(name, size): open(name, 'wb').write(bytes(size)); f = open(name, 'r+b'); return mmap.mmap(f.fileno(), 0)
+small, large = mapped('small', 4096), mapped('large', 2 << 20)
+for line in sys.stdin: small[0:1] = large[0:1] = line[0].encode(); print(flush=True)`;
   const writer = spawn('python3', ['-c', script], { cwd: (await nodes.a.inspect('data')).Mountpoint });
   const write = (letter: string) => writer.stdin.write(`${letter}\n`) && once(writer.stdout, 'data');
   await write('a');
@@ -195,7 +125,7 @@ for line in sys.stdin: m[0:1] = line[0].encode(); print(flush=True)`;
   await once(writer, 'close');
   await nodes.copy(true);
   await nodes.install();
-  assert.equal(nodes.sh('b', 'head -c1 map'), 'b');
+  assert.equal(nodes.sh('b', 'head -qc1 small large'), 'bb');
 });
 
 test('after a power cut in a round, a move trusts no file that it has copied', async () => {

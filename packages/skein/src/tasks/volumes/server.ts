@@ -7,6 +7,7 @@ import { transientArrival, userFiles } from '../../runtime/container/index.ts';
 import {
   type Caller,
   type Channel,
+  type CopyProgress,
   type NodeChannels,
   type Orders,
   pullChannel,
@@ -25,7 +26,9 @@ import { adoptAll } from './adoption.ts';
 import { pack, unpack } from './archive.ts';
 import { hasChangedSince, type Offer, offerShape, sendChanges, sendDirectories } from './changes.ts';
 import { runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
-import { pull, serveRsync } from './rsync.ts';
+import { servePatches } from './large-files.ts';
+import { pull } from './round.ts';
+import { serveRsync } from './rsync.ts';
 
 /** Orders at once, other than lists. */
 const maximumOrders = 32;
@@ -89,7 +92,7 @@ class VolumeServer {
   }
 
   async give(request: unknown, { nodeId }: Caller, channel: Channel): Promise<void> {
-    const { move, volume: name, part, since } = pullRequest.parse(request);
+    const { move, volume: name, part, ...wanted } = pullRequest.parse(request);
     const [granting, grant] =
       [...this.#grants].find(([, each]) => each.move === move && each.to === nodeId && each.volumes.includes(name)) ??
       [];
@@ -97,8 +100,9 @@ class VolumeServer {
       throw new SkeinError('PermissionDenied', `no manager has assigned volume ${name} to node ${nodeId}`);
     channel.closeOn(granting.closed);
     const volume = await this.#plainVolume(name);
-    if (part === 'changes') await sendChanges(channel, volume, this.#volumes.identityOf(name), since, grant.isLast);
-    else if (part === 'directories') await sendDirectories(channel, volume, since);
+    if (part === 'changes') await sendChanges(channel, volume, this.#volumes.identityOf(name), wanted, grant.isLast);
+    else if (part === 'directories') await sendDirectories(channel, volume, wanted.since);
+    else if (part === 'patches') await servePatches(channel, volume.Mountpoint);
     else await serveRsync(channel, volume);
   }
 
@@ -180,16 +184,19 @@ class VolumeServer {
     await this.#volumes.identify(volume, (_, identity) => (isSameIdentity(identity, before) ? after : undefined));
   }
 
-  async #fetch({ move, volumes, from, isLast, replace }: Order<'fetch'>, channel: Channel): Promise<void> {
+  async #fetch(order: Order<'fetch'>, channel: Channel): Promise<void> {
+    const { move, volumes, from, isLast, replace, withShare } = order;
     const signal = channel.closed;
-    let [before, copied] = [0, 0];
+    let progress: CopyProgress = { bytes: 0 };
     const report = (): void =>
-      void channel.sendJson(volumeFrames.item, before + copied).catch((error: unknown) => channel.close(error));
+      void channel
+        .sendJson(volumeFrames.item, withShare ? progress : progress.bytes)
+        .catch((error: unknown) => channel.close(error));
     using timer = new DisposableStack();
     timer.adopt(setInterval(report, progressMs), clearInterval);
     // The manager sends only signs of life. Without them, the channel closes.
     channel.receive().catch((error: unknown) => channel.close(error));
-    for (const volume of volumes) {
+    for (const [index, volume] of volumes.entries()) {
       if (await this.#volumes.hasArrived(move, volume)) continue;
       // The search for changes takes long, and the tasks wait for the last round.
       if (
@@ -203,6 +210,7 @@ class VolumeServer {
         );
       const directory = this.#volumes.arrivals.path(move, volume);
       removeDurably(join(directory, completeFile));
+      const before = progress.bytes;
       const offer = await pull({
         directory,
         data: await this.#volumes.arrivals.open(move, volume),
@@ -212,15 +220,15 @@ class VolumeServer {
           this.#options.queries.open(
             from,
             pullChannel,
-            { move, volume, part, ...(since !== undefined && { since }) },
+            { move, volume, part, patches: true, ...(since !== undefined && { since }) },
             signal,
           ),
-        progress: (bytes) => {
-          copied = bytes;
+        progress: ({ bytes, share }) => {
+          // The changes of the later volumes are not known yet, so each volume counts the same.
+          progress = { bytes: before + bytes, ...(share !== undefined && { share: (index + share) / volumes.length }) };
         },
       });
       if (isLast) await writeDurably(join(directory, completeFile), JSON.stringify(offer));
-      [before, copied] = [before + copied, 0];
     }
     report();
   }
