@@ -3955,6 +3955,22 @@ components:
           properties:
             kind:
               const: unknown
+    MoveRound:
+      description: A move copies in rounds. The first one copies everything, and each further one what has changed since.
+      type: object
+      required:
+        - Number
+        - Copied
+      properties:
+        Number:
+          description: A new leader counts from 1 again.
+          type: number
+        Copied:
+          description: In bytes.
+          type: number
+        Percent:
+          description: How much of the round is done, if that is known.
+          type: number
     NetworkFacts:
       description: An overlay network on a host.
       type: object
@@ -5484,7 +5500,11 @@ components:
         Bytes:
           type: number
         Copied:
+          description: The bytes of all rounds, which may be more than `Bytes`.
           type: number
+        Round:
+          description: The round that runs now. In the phase `stopping` it is the last one, and the tasks have stopped.
+          $ref: "#/components/schemas/MoveRound"
         Slots:
           description: The slots that should run on the target.
           type: array

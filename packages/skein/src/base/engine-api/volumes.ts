@@ -58,6 +58,16 @@ export interface SlotName {
   Slot: number;
 }
 
+/** A move copies in rounds. The first one copies everything, and each further one what has changed since. */
+export interface MoveRound {
+  /** A new leader counts from 1 again. */
+  Number: number;
+  /** In bytes. */
+  Copied: number;
+  /** How much of the round is done, if that is known. */
+  Percent?: number;
+}
+
 export interface VolumeMove {
   ID: string;
   Volumes: string[];
@@ -71,7 +81,10 @@ export interface VolumeMove {
   /** Why the last attempt failed. */
   Error: string;
   Bytes: number;
+  /** The bytes of all rounds, which may be more than `Bytes`. */
   Copied: number;
+  /** The round that runs now. In the phase `stopping` it is the last one, and the tasks have stopped. */
+  Round?: MoveRound;
   /** The slots that should run on the target. */
   Slots: SlotName[];
 }

@@ -84,7 +84,8 @@ export class Leader implements AsyncDisposable {
     const members = () => replication.members();
     parts.use(new DataKeyRotation({ ...options, store, ownId: own.nodeId, members }));
     const copied = (move: string): number => mover?.copied(move) ?? 0;
-    const helpers = { localRoutes, quarantine, members, nodeVolumes, copied, dataPath, orders };
+    const round = mover?.round.bind(mover);
+    const helpers = { localRoutes, quarantine, members, nodeVolumes, copied, round, dataPath, orders };
     const control = createControl({ store, logger, ...helpers });
     parts.use(new Drainer(context, control.volumes, successors));
     return new Leader(control, services, parts.move());

@@ -7,9 +7,9 @@ import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { isTerminal, stateOf } from '../../../base/engine-client/progress.ts';
 import { errorText } from '../../../base/errors.ts';
 import type { Context } from '../../command/command.ts';
-import { humanSize } from '../../output/index.ts';
 import { program } from '../../program.ts';
 import { ProgressBoard } from '../service/progress-board.ts';
+import { describeMove } from './move-progress.ts';
 
 const pollMs = 200;
 /** For a manager that restarts or an election, and for a target that has the valid copy and does not answer. */
@@ -85,18 +85,8 @@ async function untilMoved(context: Context, id: string): Promise<VolumeMove> {
       throw new CommandError(
         `${To} has the valid copy, but has not put it in place: ${error}. The move continues. To go back, run "${program} volume assign ${Volumes[0]} ${From}"`,
       );
-    board.show(Volumes.join(', '), describe(move, (out as NodeJS.WriteStream).isTTY ? 1 : 10));
+    board.show(Volumes.join(', '), describeMove(move, (out as NodeJS.WriteStream).isTTY === true));
   }
-}
-
-/** @param step of the percentage. Each new text is a line of a log. */
-function describe({ From, To, Phase, Error: error, Bytes, Copied }: VolumeMove, step: number): string {
-  if (error.startsWith('waiting for ')) return error;
-  if (error && Copied === 0) return `trying again: ${error}`;
-  if (Phase !== 'copying')
-    return Phase === 'stopping' ? 'stopping the tasks, and copying the rest' : `switching to ${To}`;
-  const percent = Math.min(100, Math.floor((100 * Copied) / Math.max(Bytes, 1) / step) * step);
-  return `copying ${humanSize(Bytes)} from ${From} to ${To}, ${percent}%${error && ` (the last attempt failed: ${error})`}`;
 }
 
 /** Waits until each slot has a running task on a good node. @param prefix of the error. */

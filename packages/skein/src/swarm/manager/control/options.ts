@@ -1,4 +1,6 @@
+import type { MoveRound } from '../../../base/engine-api/index.ts';
 import type { Logger } from '../../../base/index.ts';
+import type { VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { NodeVolumes } from '../../rpc/index.ts';
 import type { Store } from '../../store/index.ts';
@@ -19,6 +21,8 @@ export interface ControlOptions {
   readonly nodeVolumes?: NodeVolumes | undefined;
   /** Only on the leader. @returns the bytes that a move of volumes has copied. */
   readonly copied?: ((move: string) => number) | undefined;
+  /** Only on the leader. @returns the round of a move that runs now. */
+  readonly round?: ((move: VolumeMove) => MoveRound | undefined) | undefined;
   /** Only on the leader. */
   readonly dataPath?: Pick<DataPathChanger, 'awaited'> | undefined;
   /** Only on the leader. */

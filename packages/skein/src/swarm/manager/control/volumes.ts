@@ -160,6 +160,7 @@ export class VolumeControl implements VolumeRequests {
     return this.#store.view((tx) => {
       const move = movesIn(tx).find((each) => each.id === id);
       if (!move) throw new SkeinError('NotFound', `move ${id} not found`);
+      const round = this.#options.round?.(move);
       return {
         ID: id,
         Volumes: copiedBy(move),
@@ -171,6 +172,7 @@ export class VolumeControl implements VolumeRequests {
         Error: move.error,
         Bytes: Number(move.bytes),
         Copied: this.#options.copied?.(id) ?? 0,
+        ...(round && { Round: round }),
         Slots: slotsWaitingFor(tx, move.volumes, move.to),
       };
     });

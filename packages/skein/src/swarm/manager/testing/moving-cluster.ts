@@ -30,6 +30,7 @@ export class MovingCluster extends TestCluster {
     logger: silentLogger(),
     nodeVolumes: this.nodes.api,
     copied: (id: string) => this.mover?.copied(id) ?? 0,
+    round: (move: VolumeMove) => this.mover?.round(move),
     now: this.clock.date,
   };
   readonly volumes = new VolumeControl(this.#options);

@@ -229,17 +229,35 @@ test('a service with the policy follow waits for its move, too', async () => {
   assert.deepEqual([cluster.move.phase, cluster.move.stops], [Phase.DONE, 2]);
 });
 
-test('slow rounds are repeated four times while the task runs, and their bytes add up', async () => {
+test('slow rounds end when they get no shorter, and their bytes add up', async () => {
   await using cluster = await MovingCluster.with(database());
   cluster.nodes.transferMs = 1_500;
   const id = await cluster.startMove('n2');
   await reach(cluster, Phase.STOP, 250);
   assert.deepEqual(
     cluster.nodes.rounds.map(({ isLast }) => isLast),
-    [false, false, false, false],
+    [false, false, false],
   );
   const lastRound = [...(cluster.nodes.get('n2').arrivals.get(id)?.values() ?? [])].flatMap(({ writes }) => writes);
   assert.ok(cluster.volumes.move(id).Copied > lastRound.length, `${cluster.volumes.move(id).Copied} bytes`);
+});
+
+test('a move names the round that runs, and the last one only after the task has stopped', async () => {
+  await using cluster = await MovingCluster.with(database());
+  cluster.nodes.transferMs = 1_500;
+  const id = await cluster.startMove('n2');
+  const seen = new Set<string>();
+  await cluster.until(
+    'the move ends',
+    () => {
+      const { Phase: phase, Round: round } = cluster.volumes.move(id);
+      if (round) seen.add(`${phase} ${round.Number} with a container on [${cluster.containers()}]`);
+      return cluster.isQuiet;
+    },
+    50,
+  );
+  const live = [1, 2, 3].map((number) => `copying ${number} with a container on [n1]`);
+  assert.deepEqual([...seen], [...live, 'stopping 4 with a container on []']);
 });
 
 test('the target installs nothing until the other managers have stored the switch', async (t) => {

@@ -1,3 +1,4 @@
+import type { MoveRound } from '../../../base/engine-api/index.ts';
 import { delay, errorText, hasCode, SkeinError, withTimeout } from '../../../base/index.ts';
 import type { VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
@@ -26,12 +27,10 @@ import {
 } from './claims.ts';
 import { groupOf, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
 import { nameOfSlot } from './move-plan.ts';
+import { needsAnotherRound, percentOf } from './rounds.ts';
 import type { Survey } from './survey.ts';
 import { type Tidying, tidyUp } from './tidy-up.ts';
 
-/** While the service runs, the copy is repeated until a round is this short, so that little is left for the last one. */
-const shortRoundMs = 2_000;
-const maximumRounds = 4;
 const retryMs = 1_000;
 /** A move is given up after it has failed for this long, which covers a reboot, or has stopped its tasks this often. */
 const patienceMs = 5 * 60_000;
@@ -45,6 +44,14 @@ const jobPollMs = 250;
 const imageWait = 'waiting for the image: ';
 const installTimeoutMs = 60_000;
 
+interface Running {
+  readonly stop: AbortController;
+  copied: number;
+  /** The rounds that this leader has finished. */
+  finished: number;
+  latest?: { readonly phase: Phase; readonly round: MoveRound };
+}
+
 /**
  * Carries out the moves in the store. Each phase can be repeated, so a new leader continues where the former one died. One
  * transaction makes the target the valid copy. The last round has sealed the source before, whose files never change.
@@ -55,7 +62,7 @@ export class Mover implements Disposable {
   readonly #tidying: Tidying;
   readonly #successors: Pick<Successors, 'fetch'>;
   /** By ID. BOUNDED by the moves under way. */
-  readonly #running = new Map<string, { readonly stop: AbortController; copied: number }>();
+  readonly #running = new Map<string, Running>();
   readonly #unwatch: () => void;
   readonly #closed = new AbortController();
 
@@ -81,6 +88,12 @@ export class Mover implements Disposable {
     return this.#running.get(id)?.copied ?? 0;
   }
 
+  /** @returns the latest round, if it belongs to the move's present phase. */
+  round({ id, phase }: VolumeMove): MoveRound | undefined {
+    const latest = this.#running.get(id)?.latest;
+    return latest?.phase === phase ? latest.round : undefined;
+  }
+
   [Symbol.dispose](): void {
     this.#unwatch();
     this.#closed.abort();
@@ -92,7 +105,7 @@ export class Mover implements Disposable {
       const running = this.#running.get(move.id);
       if (isUnderWay(move) && !running) {
         const stop = new AbortController();
-        this.#running.set(move.id, { stop, copied: 0 });
+        this.#running.set(move.id, { stop, copied: 0, finished: 0 });
         void this.#run(move.id, stop.signal).catch((error: unknown) => {
           if (!stop.signal.aborted && !(error instanceof NotLeader))
             this.#context.logger.error({ err: error, move: move.id }, 'a move of volumes is stuck');
@@ -136,11 +149,11 @@ export class Mover implements Disposable {
     if (move.phase === Phase.COPY) {
       await this.#untilImagesArrive(move, signal);
       await this.#untilJobsEnd(move, signal);
-      for (let round = 1; round <= maximumRounds; round++) {
+      for (const durations: number[] = []; needsAnotherRound(durations); ) {
         const begun = clock.elapsed();
         await this.#copy(move, false, signal);
         worked();
-        if (clock.elapsed() - begun < shortRoundMs) break;
+        durations.push(clock.elapsed() - begun);
       }
       // A service may have got another image during the copy.
       await this.#untilImagesArrive(move, signal);
@@ -193,10 +206,17 @@ export class Mover implements Disposable {
       return { replace: this.#replaced(tx, move), ...(generation > 0 && { successor, expected }) };
     });
     const running = this.#running.get(id);
-    const before = running?.copied ?? 0;
-    await this.#nodes.copy({ move: id, volumes, from, to, isLast, ...order }, signal, (bytes) => {
-      if (running) running.copied = before + bytes;
-    });
+    if (!running) throw new SkeinError('Aborted', `move ${id} has ended`);
+    const [before, number] = [running.copied, running.finished + 1];
+    const progress = (bytes: number, share?: number): void => {
+      const percent = percentOf(number, bytes, share, Number(move.bytes));
+      running.copied = before + bytes;
+      const round = { Number: number, Copied: bytes, ...(percent !== undefined && { Percent: percent }) };
+      running.latest = { phase: move.phase, round };
+    };
+    progress(0);
+    await this.#nodes.copy({ move: id, volumes, from, to, isLast, ...order }, signal, progress);
+    running.finished = number;
   }
 
   #replaced(tx: ReadTransaction, move: VolumeMove): string[] {
