@@ -2,10 +2,10 @@
  * What the two ends of a patch share. They compare blocks at equal offsets, because databases overwrite their pages in place.
  * The target sends the digests of each file, chunk by chunk, and the source answers with the blocks that differ.
  */
+import { createCipheriv, type KeyObject } from 'node:crypto';
 import { readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { setImmediate as turn } from 'node:timers/promises';
-import { digestBytes, poly1305 } from './poly1305.ts';
 
 /** A page of PostgreSQL. Larger blocks send much that has not changed, and smaller ones take longer to hash. */
 export const blockBytes = 8 * 1024;
@@ -27,13 +27,25 @@ export const patchFrames = {
 
 export const changes = { none: 0, data: 1, zeros: 2 } as const;
 
+export const keyBytes = 16;
+const digestBytes = 16;
+const nonce = Buffer.alloc(12);
 const zeroBlock = Buffer.alloc(blockBytes);
 const zeroDigest = Buffer.alloc(digestBytes);
 
 export const isZeros = (block: Buffer): boolean => zeroBlock.compare(block, 0, block.length, 0, block.length) === 0;
 
-/** Zeros are not hashed, so holes cost little. */
-export const digestOf = (key: Buffer, block: Buffer): Buffer => (isZeros(block) ? zeroDigest : poly1305(key, block));
+/**
+ * The digest is a GMAC, which is faster than SHA-256. It hides nothing, so one nonce will do. With a random key that the data's
+ * author does not know, two blocks have the same digest with a chance of less than 2^-100.
+ */
+export function digestOf(key: KeyObject, block: Buffer): Buffer {
+  // Zeros are not hashed, so holes cost little.
+  if (isZeros(block)) return zeroDigest;
+  const cipher = createCipheriv('aes-128-gcm', key, nonce).setAAD(block);
+  cipher.final();
+  return cipher.getAuthTag();
+}
 
 /** Beyond its end, a file has zeros, because it will be extended with them. */
 export const digestAt = (digests: Buffer, index: number): Buffer =>

@@ -1,4 +1,5 @@
 /** The source's end of a patch. It only reads. */
+import { createSecretKey, type KeyObject } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
 import type { Channel } from '../../../swarm/rpc/channel.ts';
 import { nameEncoding, openBeneath } from '../beneath.ts';
@@ -14,7 +15,7 @@ import {
 } from './blocks.ts';
 
 export async function sendPatches(channel: Channel, root: string): Promise<void> {
-  const key = await channel.expect(patchFrames.key);
+  const key = createSecretKey(await channel.expect(patchFrames.key));
   for (;;) {
     const name = (await channel.expect(patchFrames.file)).toString(nameEncoding);
     if (name === '') return;
@@ -38,7 +39,7 @@ async function* readDigests(channel: Channel): AsyncIterator<Buffer, undefined> 
 async function sendFile(
   channel: Channel,
   file: FileHandle,
-  key: Buffer,
+  key: KeyObject,
   digests: AsyncIterator<Buffer, undefined>,
 ): Promise<FileEnd> {
   const { size, mtimeNs } = await file.stat({ bigint: true });
@@ -49,7 +50,7 @@ async function sendFile(
   return { size: Number(size), modified: String(mtimeNs) };
 }
 
-function differences(blocks: readonly Buffer[], key: Buffer, known: Buffer): Buffer {
+function differences(blocks: readonly Buffer[], key: KeyObject, known: Buffer): Buffer {
   const header = Buffer.alloc(blocksPerChunk, changes.none);
   for (const [index, block] of blocks.entries())
     if (!digestOf(key, block).equals(digestAt(known, index)))

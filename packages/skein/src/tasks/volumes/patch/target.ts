@@ -1,5 +1,5 @@
 /** The target's end of a patch. It writes the blocks into the files of its copy. */
-import { randomBytes } from 'node:crypto';
+import { createSecretKey, randomBytes } from 'node:crypto';
 import { writeSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { constants } from 'node:os';
@@ -14,10 +14,10 @@ import {
   chunkBytes,
   digestOf,
   type FileEnd,
+  keyBytes,
   patchFrames,
   readChunks,
 } from './blocks.ts';
-import { keyBytes } from './poly1305.ts';
 
 const libc = koffi.load(null);
 const fallocate = libc.func('int fallocate(int descriptor, int mode, int64_t offset, int64_t length)');
@@ -66,8 +66,8 @@ async function openKnown(root: string, name: string, flags: 'r' | 'r+'): Promise
 }
 
 async function sendDigests(channel: Channel, root: string, names: readonly string[]): Promise<void> {
-  const key = randomBytes(keyBytes);
-  await channel.send(patchFrames.key, key);
+  const key = createSecretKey(randomBytes(keyBytes));
+  await channel.send(patchFrames.key, key.export());
   for (const name of names) {
     await using file = await openKnown(root, name, 'r');
     const { size } = await file.stat();
