@@ -291,7 +291,7 @@ export class VolumeControl implements VolumeRequests {
     );
     const isOpen = ifValid((tx) => openSlots(tx, spec).length > 0) === true;
     const mayBeTied = ifValid((tx) => mayGainTie(tx, service, earlier)) === true;
-    const addsWriter = ifValid((tx) => addedWriters(tx, spec).length > 0) === true;
+    const addsWriter = ifValid((tx) => addedWriters(tx, spec, this.#now()).length > 0) === true;
     const paths = mounts.map(({ source }) => source).filter(isPath);
     const { inventories } = await this.#ask(signal, {
       on: () => hasOptions || isOpen || mayBeTied || addsWriter,

@@ -8,6 +8,7 @@ import { seededRandom } from '../../../../../gossip/src/simulation/seeded-random
 import { isLong, testSeed } from '../../../base/testing.ts';
 import { History } from '../testing/volume-model/history.ts';
 import { excuses, rules, Tally } from '../testing/volume-model/tally.ts';
+import { writersQuestion } from '../writers/rule.ts';
 import { caseCounts, unknownCase } from './cases.ts';
 
 const histories = isLong ? 10_000 : 100;
@@ -33,10 +34,11 @@ test(`${histories} histories keep the rules, and each case of the decisions runs
   const tally = new Tally();
   /** By case: the first seed that has reached it. */
   const seeds = new Map<string, number>();
+  // The model has no stacks. The tests of the rule of writers count its cases.
   const cases = () =>
-    [...caseCounts].flatMap(([question, counts]) =>
-      [...counts].map(([name, count]) => [`${question} ${name}`, count] as const),
-    );
+    [...caseCounts]
+      .filter(([question]) => question !== writersQuestion)
+      .flatMap(([question, counts]) => [...counts].map(([name, count]) => [`${question} ${name}`, count] as const));
   for (const seed of [...rareSeeds, ...Array.from({ length: histories }, (_, index) => testSeed() + index)]) {
     await play(seed, tally);
     for (const [name, count] of cases()) if (count > 0 && !seeds.has(name)) seeds.set(name, seed);

@@ -2,7 +2,7 @@
 import type { ExpectedVolume, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
-import { conflictOn, explainConflict, writerOf } from '../writers/rivals.ts';
+import { conflictOn, explainConflict, isGuarded, writerOf } from '../writers/rivals.ts';
 import { claimsIn, isCurrent, Kind, nodeName, Role } from './claims.ts';
 import { copiesOf, type Inventories } from './copies.ts';
 import { dataOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
@@ -72,5 +72,6 @@ export function nodesOfFormerName(tx: ReadTransaction, slot: SlotSpec, users: re
     number === slot.slot &&
     service.startsWith(`${stack}_`) &&
     !tx.findByName('service', service);
-  return declaration ? [...new Set(users.filter(isFormer).map(({ nodeId }) => nodeId))] : [];
+  const isTracked = declaration || (stack !== '' && isGuarded(tx, slot.service, { reach: 'node' }));
+  return isTracked ? [...new Set(users.filter(isFormer).map(({ nodeId }) => nodeId))] : [];
 }

@@ -1,4 +1,5 @@
 /** Applies the rule of one writer to the swarm's services and tasks. */
+import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { secondWriter } from '../../../base/containers/task-waits.ts';
 import { declarationIn, skeinLabels } from '../../../base/labels/index.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
@@ -51,6 +52,8 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
     service: serviceName(service),
     stack: labels[stackLabel] ?? '',
     program: programOf(service),
+    createdMs: createdMs(service),
+    writtenMs: service.meta?.updatedAt ? timestampMs(service.meta.updatedAt) : 0,
     wish: isShareImplied ? undefined : value,
     isShareImplied,
     declaration,
@@ -81,7 +84,8 @@ export function conflictOn(tx: ReadTransaction, arriving: Slot, present: Slot): 
     ({ service }) => policyOf(tx, service) === 'wait' || isGuarded(tx, service, { reach: 'node' }),
   );
   const conflict = isEnforced ? conflictOf(arriving, present) : undefined;
-  return conflict?.objection === 'twin' ? undefined : conflict;
+  // `barredByWriters` keeps a renamed service away, in the swarms that have that default.
+  return conflict?.objection === 'twin' || conflict?.objection === 'renamed' ? undefined : conflict;
 }
 
 export function conflictOf(slot: Slot, other: Slot): Conflict | undefined {
@@ -170,7 +174,8 @@ export function barredBy(tx: ReadTransaction, slot: SlotSpec, rivals: readonly R
   for (const rival of rivals) {
     const { place, nodeId, objection, isEnforced } = rival;
     if (!isEnforced || barred.has(nodeId) || holds(tx, slot, place, nodeId)) continue;
-    const isEverywhere = place.reach !== 'node' || (objection === 'successor' && !holds(tx, slot, place));
+    const isEverywhere =
+      place.reach !== 'node' || (['successor', 'renamed'].includes(objection) && !holds(tx, slot, place));
     const why = explainConflict(whereIs(tx, rival), rival);
     for (const id of isEverywhere ? tx.list('node').map((node) => node.id) : [nodeId]) barred.set(id, why);
   }

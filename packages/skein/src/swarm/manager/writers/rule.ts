@@ -10,6 +10,9 @@ export interface Writer {
   readonly stack: string;
   /** The image's repository, the command and the environment. */
   readonly program: string;
+  /** When the service was created, and when a command last wrote it. In milliseconds. */
+  readonly createdMs: number;
+  readonly writtenMs: number;
   /** The user's own value of `skein.volumes`. The one that `--compose` adds does not count. */
   readonly wish: 'share' | 'follow' | 'wait' | undefined;
   /** `--compose` has set `share`, or may have. */
@@ -26,9 +29,13 @@ export interface Writer {
  * - `successor`: the file no longer has the present writer, as after a renaming
  * - `leftover`: the file no longer has the arriving one
  * - `undeclared`: no file has both
- * - `twin`: a stack without a record runs one program under two names. That suggests a renaming, so it gets a warning
+ * - `twin`: a stack without a record runs one program under two names. That may be meant, so it only gets a warning
+ * - `renamed`: the same, but the deployment that has created the arriving service has left the present one out
  */
-export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin';
+export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin' | 'renamed';
+
+/** The services of one deployment are written within this time of each other. */
+const deploymentMs = 5_000;
 
 export const asksToShare = ({ wish }: Writer): boolean => wish === 'share' || wish === 'follow';
 
@@ -53,6 +60,13 @@ const verdictOn = decision<Pair, Objection | 'allowed'>(
     'a label asks for one writer': ({ arriving, present }) => [arriving.wish, present.wish].includes('wait') && 'alone',
     'both are replicas of a service in a file': ({ isOneService, file, arriving, present }) =>
       isOneService && file && (arriving.isSurplus || present.isSurplus ? 'surplus' : 'allowed'),
+    // Docker's client writes every service of its file, also an unchanged one.
+    'a later deployment runs the same program under another name': ({ isOneStack, file, arriving, present }) =>
+      isOneStack &&
+      !file &&
+      arriving.program === present.program &&
+      arriving.createdMs > present.writtenMs + deploymentMs &&
+      'renamed',
     // Without a record, the services of a stack count as those of one file.
     'their stack has no record': ({ isOneStack, file, arriving, present }) =>
       isOneStack && !file && (arriving.program === present.program ? 'twin' : 'allowed'),
@@ -85,6 +99,7 @@ export function remedyFor(objection: Objection, arriving: Writer, present: Write
     surplus: `raise the replicas of ${arriving.service} in its file and deploy that`,
     successor: `the file no longer declares that writer, so deploy with --prune, or run "skein service rm ${present.service}"`,
     leftover: `the file no longer declares ${arriving.service}, so remove it, or add it to the file again`,
+    renamed: `if ${arriving.service} has replaced that service, deploy with --prune, or run "skein service rm ${present.service}". If the file has both, deploy it again`,
     twin: 'if one has replaced the other, remove the old one',
     undeclared: 'use another name or node, or mount it read-only',
   };

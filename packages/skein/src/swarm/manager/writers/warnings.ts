@@ -1,5 +1,8 @@
 /** Tells the user of writers that no file or label allows: in the command that adds one, and in the doctor. */
+import { create } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { rivalWriterIn } from '../../../base/containers/task-waits.ts';
+import { MetaSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
@@ -43,8 +46,10 @@ export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined)
 }
 
 /** @returns the slots that the spec gives data which they do not write yet, if another slot may be in their way. */
-export function addedWriters(tx: ReadTransaction, spec: ServiceSpec): SlotSpec[] {
-  const slots = slotsOf(serviceOf(tx, spec), spec.task);
+export function addedWriters(tx: ReadTransaction, spec: ServiceSpec, now: number): SlotSpec[] {
+  const [service, updatedAt] = [serviceOf(tx, spec), timestampFromMs(now)];
+  const createdAt = tx.get('service', service.id)?.meta?.createdAt ?? updatedAt;
+  const slots = slotsOf({ ...service, meta: create(MetaSchema, { createdAt, updatedAt }) });
   const added = slots.filter((slot) => placesOf(tx, slot).some((place) => !holds(tx, slot, place)));
   const others = [...holdersOf(tx), ...added.slice(0, 2).map((slot) => ({ ...slot, nodeId: '' }))];
   return added.some((slot) => rivalsOf(tx, slot, others).length > 0) ? added : [];
@@ -57,13 +62,13 @@ export function writerWarning(
   inventories: Inventories,
   now: number,
 ): string | undefined {
-  const simulation = new Simulation(tx, now);
+  const simulation = new Simulation(tx, now, { services: [serviceOf(tx, spec)] });
   const ask = (nodeId: string) => {
     const inventory = inventories.get(nodeId);
     return inventory ? { inventory } : { error: 'it does not answer' };
   };
   const holders = holdersOf(tx);
-  for (const slot of addedWriters(tx, spec)) {
+  for (const slot of addedWriters(tx, spec, now)) {
     const name = slotName(writerOf(slot));
     const rivals = rivalsOf(tx, slot, holders).filter(({ place, nodeId }) => !holds(tx, slot, place, nodeId));
     const barred = barredBy(tx, slot, rivals);
@@ -88,7 +93,7 @@ const meets = ({ place, nodeId, isEnforced }: Rival, node: string): boolean =>
 
 /** For writers that no rule keeps apart. */
 function adviceFor({ objection, arriving, present }: Rival): string {
-  if (objection === 'twin') return remedyFor(objection, arriving, present);
+  if (objection === 'twin' || objection === 'renamed') return remedyFor(objection, arriving, present);
   const isOneStack = arriving.stack !== '' && arriving.stack === present.stack;
   const limit = isOneStack
     ? 'to allow only the writers of the file, deploy it with "skein stack deploy --limit-writers"'

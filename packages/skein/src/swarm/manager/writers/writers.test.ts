@@ -5,6 +5,8 @@ import { adoptDefaultsOf, serviceSpec, setImage } from '../testing/cluster.ts';
 import { MovingCluster } from '../testing/moving-cluster.ts';
 import { constrain, label, withVolumes } from '../testing/volume-specs.ts';
 import { type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
+import { caseCounts } from '../volumes/cases.ts';
+import { writersQuestion } from './rule.ts';
 
 const compose = { compose: true };
 const runs = (...running: string[]) => ({ running, waiting: '' });
@@ -153,13 +155,34 @@ test('outside of stacks, a path has one writer with the defaults of 0.5.0. Write
   assert.deepEqual([cluster.settle(), cluster.findings()], [runs('db.1', 'db.2', 'db.3'), []]);
 });
 
-test("a service that Docker's client has renamed gets a warning, and another program of its stack does not", async () => {
+for (const name of ['a named volume', 'a bind mount'] as const)
+  test(`${name}: a service that Docker's client has renamed waits for the old one, and then gets its node`, async () => {
+    await using cluster = new WritingCluster(forms[name], '0.5.0', ['n1', 'n2']);
+    cluster.deploy({ db: 1 }, { records: false });
+    cluster.settle();
+    const [old] = cluster.running();
+    const renamed = cluster.deploy({ postgres: 1 }, { records: false, change: (spec) => setImage(spec, 'ubuntu:24') });
+    assert.match(renamed, /^WARNING: shop_postgres.1 has to wait: .* belongs to shop_db.1.* deploy with --prune/);
+    assert.match(cluster.settle().waiting, /belongs to shop_db.1/);
+    cluster.deploy({ postgres: 1 }, { records: false, prune: true });
+    assert.deepEqual([cluster.settle().waiting, cluster.running().map(({ nodeId }) => nodeId)], ['', [old?.nodeId]]);
+  });
+
+test("Docker's client can add a second service with the same program, or with another, to a file", async () => {
   await using cluster = new WritingCluster(forms['a named volume']);
   cluster.deploy({ db: 1 }, { records: false });
-  assert.equal(cluster.deploy({ tool: 1 }, { records: false, change: (spec) => setImage(spec, 'tool') }), '');
   cluster.settle();
-  const renamed = cluster.deploy({ postgres: 1 }, { records: false, change: (spec) => setImage(spec, 'ubuntu:24') });
-  assert.match(renamed, /^WARNING: shop_postgres.1 will write to .* beside shop_db.1.* remove the old one/);
+  assert.equal(cluster.deploy({ tool: 1 }, { records: false, change: (spec) => setImage(spec, 'tool') }), '');
+  cluster.deploy({ second: 1, db: 1 }, { records: false });
+  assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 3]);
+});
+
+test("in a swarm of 0.4.0, a service that Docker's client has renamed only gets a warning", async () => {
+  await using cluster = new WritingCluster(forms['a named volume'], '0.4.0');
+  cluster.deploy({ db: 1 }, { records: false });
+  cluster.settle();
+  const renamed = cluster.deploy({ postgres: 1 }, { records: false });
+  assert.match(renamed, /^WARNING: shop_postgres.1 will write to .* beside shop_db.1.* "skein service rm shop_db"/);
   assert.deepEqual([cluster.settle().waiting, cluster.findings().length], ['', 1]);
   cluster.control.removeService(cluster.id('shop_db'));
   assert.deepEqual([cluster.settle().waiting, cluster.findings()], ['', []]);
@@ -235,4 +258,12 @@ test('a task on NFS fails over, and without a record any number of tasks use it'
   await using other = new WritingCluster(forms.NFS);
   assert.equal(other.deploy({ web: 2 }, { records: false }), '');
   assert.deepEqual([other.settle(), other.findings()], [runs('shop_web.1', 'shop_web.2'), []]);
+});
+
+test('each case of the rule has run in the tests above', () => {
+  const counts = [...(caseCounts.get(writersQuestion) ?? assert.fail())];
+  assert.deepEqual(
+    counts.filter(([, count]) => count === 0),
+    [],
+  );
 });
