@@ -28,6 +28,7 @@ import { createClusterObjects } from './predefined.ts';
 import { beginRestoreWait } from './restore-wait.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
+import { recallAfterRestore } from './volumes/recall.ts';
 import type { WireguardOffer } from './wireguard.ts';
 
 /** How long a node that asks for the root CA waits for the other managers. */
@@ -138,7 +139,10 @@ export class Manager implements AsyncDisposable {
     if (options.newCluster) createCluster(store, options, options.newCluster);
     if (options.forceNewCluster) continueAlone(store, identity.nodeId, options.forceNewCluster.dataPathHost);
     // One of several managers gets what it lacks from the others.
-    if (restore && replication.state === 'alone') beginRestoreWait(store, identity.nodeId);
+    if (restore && replication.state === 'alone') {
+      beginRestoreWait(store, identity.nodeId);
+      store.update((tx) => recallAfterRestore(tx, systemClock.date()));
+    }
     restore?.forget();
     const leader = parts.use(new LeaderWatch<Leader>(replication, identity.nodeId));
     const { refusals } = port;

@@ -12,7 +12,6 @@ import type { ReadTransaction, Store, StoreEvent, WriteTransaction } from '../st
 import { overlayNetworks } from './allocator/index.ts';
 import { Loop, type LoopContext, type LoopTask } from './loop.ts';
 import { explainWait, isOnNode, isWanted, stateOf } from './tasks.ts';
-import { beginRollCall } from './volumes/roll-call.ts';
 
 export const restoreWaitMs = {
   /** For a node that is down. It may only have been down at the time of the backup. */
@@ -34,11 +33,8 @@ function setAwaited(tx: WriteTransaction, awaitedNode: string): void {
 }
 
 /** Call it before the leader starts. */
-export function beginRestoreWait(store: Store, ownNodeId: string, now = Date.now()): void {
-  store.update((tx) => {
-    setAwaited(tx, ownNodeId);
-    beginRollCall(tx, now);
-  });
+export function beginRestoreWait(store: Store, ownNodeId: string): void {
+  store.update((tx) => setAwaited(tx, ownNodeId));
 }
 
 export const endsRestoreWait = ({ table, object, previous }: StoreEvent): boolean =>

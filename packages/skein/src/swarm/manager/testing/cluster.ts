@@ -28,7 +28,7 @@ import { Successors } from '../successors/index.ts';
 import { createdMs, isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { Mover } from '../volumes/mover.ts';
-import { beginRollCall } from '../volumes/roll-call.ts';
+import { recallAfterRestore } from '../volumes/recall.ts';
 import { Survey } from '../volumes/survey.ts';
 
 /** The state that a fake agent reports for a task that should run. undefined: no change. */
@@ -127,7 +127,7 @@ export class TestCluster implements AsyncDisposable {
         this.store.update((tx) => tx.create(table, { ...object, meta: undefined }));
       }
       this.#createdMs = undefined;
-      if (isNoticed) this.store.update((tx) => beginRollCall(tx, this.clock.date()));
+      if (isNoticed) this.store.update((tx) => recallAfterRestore(tx, this.clock.date()));
       ({ control: this.control, loops: this.#loops } = this.#start());
     };
   }

@@ -1,9 +1,24 @@
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import type { StoreEvent } from '../../store/index.ts';
+import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isOnNode, stateOf } from '../tasks.ts';
-import { claimsIn, newerThan, State } from './claims.ts';
+import { claimsIn, movesIn, newerThan, Phase, State, writeMove } from './claims.ts';
+import { hasData } from './data.ts';
 import { replaceTasks } from './groups.ts';
+import { beginRollCall } from './roll-call.ts';
+
+/** Takes back the starts and the moves that a backup had begun, and begins the roll call. Call it before the leader starts. */
+export function recallAfterRestore(tx: WriteTransaction, now: number): void {
+  beginRollCall(tx);
+  const starting = tx.list('task').filter((task) => isOnNode(task) && stateOf(task) < TaskState.RUNNING);
+  replaceTasks(
+    tx,
+    starting.filter((task) => hasData(tx, task)),
+    now,
+  );
+  for (const move of movesIn(tx).filter(({ phase }) => phase < Phase.INSTALL))
+    writeMove(tx, { ...move, phase: Phase.FAILED, error: 'the swarm was restored: start the move again' });
+}
 
 /**
  * The loop that takes back a task that has a node but does not run yet, when a newer copy of its data turns up. The node

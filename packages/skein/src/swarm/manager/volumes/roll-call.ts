@@ -4,13 +4,9 @@
  */
 import { hasFeature } from '../../../base/index.ts';
 import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
-import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { isOnNode, stateOf } from '../tasks.ts';
-import { isPath, movesIn, nodeName, Phase, writeMove } from './claims.ts';
-import { hasData } from './data.ts';
-import { replaceTasks } from './groups.ts';
+import { isPath, nodeName } from './claims.ts';
 
 /** @returns the entries of `Cluster.unheard` that still count. Nodes of dockerd and of 0.3.0 have no identities to tell. */
 const entriesIn = (tx: ReadTransaction): string[] =>
@@ -28,17 +24,8 @@ function write(tx: WriteTransaction, fields: Partial<Pick<Cluster, 'unheard' | '
   for (const cluster of tx.list('cluster')) tx.update('cluster', { ...cluster, ...fields });
 }
 
-/** Call it before the leader starts. It also takes back the starts and the moves that the backup had begun. */
-export function beginRollCall(tx: WriteTransaction, now: number): void {
+export function beginRollCall(tx: WriteTransaction): void {
   write(tx, { unheard: tx.list('node').map(({ id }) => id), chosenVolumes: [] });
-  const starting = tx.list('task').filter((task) => isOnNode(task) && stateOf(task) < TaskState.RUNNING);
-  replaceTasks(
-    tx,
-    starting.filter((task) => hasData(tx, task)),
-    now,
-  );
-  for (const move of movesIn(tx).filter(({ phase }) => phase < Phase.INSTALL))
-    writeMove(tx, { ...move, phase: Phase.FAILED, error: 'the swarm was restored: start the move again' });
 }
 
 /** The node stays unheard for each volume whose disk is not mounted. */
