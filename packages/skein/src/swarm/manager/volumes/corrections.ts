@@ -129,6 +129,12 @@ const ofCurrent = decision<Facts, Correction>(
       identity?.data === claim.data &&
       identity.generation >= claim.generation &&
       settled(claim, identity.successor ? claim : identity),
+    // A restored store has forgotten that the user has reset the volume.
+    'the slot has made a newer copy in its place': ({ claim, identity }) =>
+      identity?.owner === slotName(claim) &&
+      identity.generation > claim.generation &&
+      !identity.successor &&
+      settled(claim, identity),
     'the next task creates the copy': ({ claim }) => isOrdered(claim) && { claim },
     // The node's own check tells whether the claim outranks the disk.
     'the disk has yet to get the identity': ({ claim, copy, identity, inventory: { removals = [] } }) => {

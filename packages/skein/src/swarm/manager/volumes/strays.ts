@@ -59,7 +59,9 @@ export function strayClaims(
     related: [
       ...current.filter((claim) => !isClaimed && claim.data === data),
       // In a generation that the store has forgotten, the owner may have joined the copy of another slot.
-      ...current.filter((claim) => claim.data !== '' && claim.nodeId !== nodeId && slotName(claim) === identity.owner),
+      ...current.filter(
+        (claim) => claim.generation > 0 && claim.nodeId !== nodeId && slotName(claim) === identity.owner,
+      ),
     ],
     forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : ownerOf(identity),
   });
@@ -71,19 +73,25 @@ function ownerOf({ owner = '' }: VolumeIdentity): Stray['forgotten'] {
   return service && slot ? { service, slot: BigInt(slot) } : undefined;
 }
 
+/** Without the ID of its service, the slot yields to another one that the store knows as the copy's writer. */
+const ownersClaim = ({ forgotten, identity }: Stray): Finding[] | undefined =>
+  forgotten && !identity.successor ? [{ ...forgotten, userId: unknownUser }] : undefined;
+
 const findingsOf = decision<Stray, Finding[]>(
   'Which claims does a copy on a disk need?',
   {
     'the store knows this generation': ({ isClaimed, isRemembered }) => isClaimed && isRemembered && [],
     'a task is starting on it, and will claim it': ({ isExpected }) => isExpected && [],
     // One claim stops all slots of the same data. The owner needs its own if it has come from other data.
-    "it is newer than a slot's copy": ({ related, identity: { data, generation } }) => {
+    "it is newer than a slot's copy": (stray) => {
+      const {
+        related,
+        identity: { data, generation },
+      } = stray;
       const older = related.filter((claim) => claim.generation < generation);
       const stopped = older.filter((claim, index) => index === 0 || claim.data !== data);
-      return (
-        stopped.length > 0 &&
-        stopped.map(({ service, slot }) => ({ state: State.NEWER, need: Need.EXISTING, service, slot }))
-      );
+      const newer = stopped.map(({ service, slot }) => ({ state: State.NEWER, service, slot }));
+      return newer.length > 0 && [...newer, ...(ownersClaim(stray) ?? [])];
     },
     // It does not name its successor yet. The claim leads to that mark.
     'a slot has left it for a newer copy': ({ related: [first], isClaimed, identity }) =>
@@ -93,9 +101,7 @@ const findingsOf = decision<Stray, Finding[]>(
       lastGeneration(identity) !== first.generation && [
         { state: State.LEFT, need: Need.CHOSEN, service: first.service, slot: first.slot },
       ],
-    // Without the ID of its service, the slot yields to another one that the store knows as the copy's writer.
-    'it names a slot that the store has forgotten': ({ forgotten, identity }) =>
-      forgotten && !identity.successor && [{ ...forgotten, userId: unknownUser }],
+    'it names a slot that the store has forgotten': ownersClaim,
     // The successor's node may be down. Its claim keeps a new slot from starting without the data.
     'it names a successor that the store has forgotten': ({ related, isClaimed, forgotten, identity: { successor } }) =>
       successor &&

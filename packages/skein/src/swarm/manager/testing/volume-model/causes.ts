@@ -58,14 +58,14 @@ export class Causes {
   readonly #remarked = new Set<string>();
   readonly #remarkedSlots = new Set<string>();
   readonly #newHomes = new Set<string>();
-  /** The number of the last write before the last restore. */
-  #forgotten = 0;
+  /** The tasks that were placed before the last restore. */
+  #forgotten = new Set<string>();
   /** The copies whose nodes have listed them since the last restore. */
   readonly #heard = new Set<FakeVolume | undefined>();
   /** The writes that were not heard of when a task was placed, and why the scheduler had not waited for them. */
   readonly #missed = new Map<Write, Excuse>();
-  /** The copies that the user has replaced on the advice of a slot, and that slot. */
-  readonly #replacedFor = new Map<FakeVolume | undefined, string>();
+  /** The copies that the user has decided about on the advice of a slot, and that slot. */
+  readonly #decidedFor = new Map<FakeVolume, string>();
   /** By node: when it last came up. */
   readonly #returnedAt = new Map<string, number>();
 
@@ -85,12 +85,16 @@ export class Causes {
 
   /** Call it when the store has gone back to a backup. */
   restored(): void {
-    this.#forgotten = this.#all.length;
+    this.#forgotten = new Set(this.#placements.keys());
     this.#heard.clear();
   }
 
-  replaced(copy: FakeVolume | undefined, adviser: Task): void {
-    this.#replacedFor.set(copy, slotOf(adviser));
+  get hasRestored(): boolean {
+    return this.#forgotten.size > 0;
+  }
+
+  decided(copy: FakeVolume, adviser: Task): void {
+    this.#decidedFor.set(copy, slotOf(adviser));
   }
 
   returned(nodeId: string): void {
@@ -109,8 +113,11 @@ export class Causes {
     // An update may replace the task that has said so before it starts.
     if (isTaken && this.#remarkedSlots.has(homeOf(task))) return 'takenOver';
     const namesOthers = this.#holders(last).every(([, copy]) => (copy?.identity?.owner ?? last.slot) !== last.slot);
-    if (this.#isForgotten(last) && namesOthers) return 'severalWriters';
-    if (writes(task) && (this.#replacedFor.get(last.copy) ?? last.slot) !== last.slot) return 'takenAlong';
+    if (this.#forgotten.has(keyOf(last.task)) && namesOthers) return 'severalWriters';
+    const wasFellow = [...this.#decidedFor].some(
+      ([copy, slot]) => slot !== last.slot && copy.writes.some((each) => this.#all[each - 1]?.slot === last.slot),
+    );
+    if (writes(task) && wasFellow) return 'takenAlong';
     const missed = this.#missed.get(last);
     return missed === 'followsAtOnce' && policy !== 'follow' ? undefined : missed;
   }
@@ -127,7 +134,7 @@ export class Causes {
   #place(task: Task): Placement {
     const { store } = this.#world;
     const owed = this.#owed(task);
-    for (const last of owed.filter((each) => this.#isForgotten(each))) {
+    for (const last of owed.filter((each) => this.#forgotten.has(keyOf(each.task)))) {
       const holders = this.#holders(last).filter(([, copy]) => !isRetired(copy?.identity));
       if (holders.some(([, copy]) => copy?.identity && this.#heard.has(copy))) continue;
       const isAwaited = holders.some(([id]) => store.view((tx) => unheardNodes(tx, last.volume)).includes(id));
@@ -144,11 +151,6 @@ export class Causes {
         volumesOf(task).every((name) => owed.some((last) => last.volume === name && this.#isAtHand(last, task))),
       taken: others.flatMap((each) => (writes(task) && slotOf(each) !== slotOf(task) ? each.nodeId : [])),
     };
-  }
-
-  /** @returns whether the write's task had begun before the last restore. */
-  #isForgotten({ task }: Write): boolean {
-    return this.#all.slice(0, this.#forgotten).some((each) => each.task === task);
   }
 
   #placementOf(task: Task): Placement {

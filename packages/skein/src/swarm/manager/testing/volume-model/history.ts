@@ -79,9 +79,9 @@ export class History {
   }
 
   #noteMoves(before: readonly VolumeMove[] | undefined): void {
-    for (const { id, phase, from, volumes } of this.#world.store.view(movesIn))
+    for (const { id, phase, from, to, volumes } of this.#world.store.view(movesIn))
       if (phase === Phase.DONE && before?.some((move) => move.id === id && isUnderWay(move)))
-        for (const volume of volumes) this.#world.ledger.moved(from, volume);
+        for (const volume of volumes) this.#world.ledger.moved(from, to, volume);
   }
 
   async #play(): Promise<void> {
@@ -152,6 +152,7 @@ export class History {
           if (!this.#isUnused(node, name)) return;
           ledger.giveUp(name, node);
           world.nodes.get(node).remove(name);
+          if (world.draw(2) === 0) this.#copyByHand(name, node);
         },
       ],
       prune: [2, (node) => this.#prune(node)],
@@ -297,8 +298,8 @@ export class History {
     },
     assign: (request, task) => {
       const from = this.#world.nodes.all.find(([id]) => request.From.endsWith(id));
-      if (from && !request.Node.endsWith(from[0]))
-        for (const copy of from[1].volumes.values()) if (writes(task)) this.#world.ledger.causes.replaced(copy, task);
+      if (from)
+        for (const copy of from[1].volumes.values()) if (writes(task)) this.#world.ledger.causes.decided(copy, task);
       this.#assign(request, request.Empty);
     },
     move: (Volume, Node) =>
@@ -308,11 +309,8 @@ export class History {
 
   /** A backup that is restored by hand looks the same. */
   #copyByHand(volume: string, nodeId: string): void {
-    const { nodes } = this.#world;
-    const source = nodes.all.map(([, { volumes }]) => volumes.get(volume)).find((copy) => copy?.writes.length);
-    const target = nodes.get(nodeId);
-    if (source && this.#world.isUp(nodeId) && !target.volumes.has(volume) && !target.missing.has(volume))
-      target.volumes.set(volume, { writes: [0] });
+    const { volumes, missing } = this.#world.nodes.get(nodeId);
+    if (this.#world.isUp(nodeId) && !volumes.has(volume) && !missing.has(volume)) volumes.set(volume, { writes: [0] });
   }
 
   #removeCopy(volume: string, nodeId: string, force: boolean): void {

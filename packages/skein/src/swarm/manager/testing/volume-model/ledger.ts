@@ -2,7 +2,7 @@
 import { isRetired, lastGeneration } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { policyOf, serviceName } from '../../volumes/data.ts';
-import type { FakeVolume } from '../volume-nodes.ts';
+import type { FakeDisk, FakeNode, FakeVolume } from '../volume-nodes.ts';
 import { Causes, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
 import { type Excuse, type Rule, rules } from './tally.ts';
 
@@ -17,8 +17,8 @@ export class Ledger {
   readonly #waiting = new Set<string>();
   /** The slots that have ever got a node to write on. */
   readonly #writers = new Set<string>();
-  /** Copies whose data a finished move has taken to another node. */
-  readonly #moved = new WeakSet<FakeVolume>();
+  /** Copies whose data a finished move has taken to another node, with that node and its disk. */
+  readonly #moved = new WeakMap<FakeVolume, { node: FakeNode; disk: FakeDisk }>();
   #hasMoved = false;
 
   constructor(world: World) {
@@ -62,15 +62,17 @@ export class Ledger {
     // A new copy cannot have had another writer.
     if (writes(task) && (rival || (policy === 'wait' && copies.some((copy) => copy?.writes.length))))
       this.judge('oneWriter', rival && `${slot} and ${slotOf(rival)} write to one copy`);
-    if (this.#hasMoved) this.judge('movedAway', copies.some((copy) => copy && this.#moved.has(copy)) && `${slot} does`);
+    const [target] = copies.flatMap((copy) => (copy && this.#moved.get(copy)) || []);
+    const isReplaced = this.causes.hasRestored && target !== undefined && target.node.disk !== target.disk;
+    if (this.#hasMoved) this.judge('movedAway', target && `${slot} does`, isReplaced && 'outOfReach');
     for (const volume of volumesOf(task)) this.#findsLastWrite(task, policy, volume);
     for (const other of running)
       if (slotOf(other) === slot && other.nodeId !== task.nodeId) this.#disowned.add(other.id);
   }
 
-  moved(nodeId: string, volume: string): void {
-    const copy = this.#copy(nodeId, volume);
-    if (copy) this.#moved.add(copy);
+  moved(from: string, to: string, volume: string): void {
+    const [copy, node] = [this.#copy(from, volume), this.#world.nodes.get(to)];
+    if (copy) this.#moved.set(copy, { node, disk: node.disk });
     this.#hasMoved = true;
   }
 
