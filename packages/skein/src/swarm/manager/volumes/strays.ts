@@ -55,7 +55,9 @@ export function strayClaims(
     identity,
     isExpected: expected.some((each) => each.volume === volume && each.generation === generation),
     isClaimed,
-    isRemembered: uncorrected.ofVolume(volume).some((each) => each.nodeId === nodeId && each.generation >= generation),
+    isRemembered: uncorrected
+      .ofVolume(volume)
+      .some((each) => each.nodeId === nodeId && each.userId !== unseenUser && each.generation >= generation),
     related: [
       ...current.filter((claim) => !isClaimed && claim.data === data),
       // In a generation that the store has forgotten, the owner may have joined the copy of another slot.

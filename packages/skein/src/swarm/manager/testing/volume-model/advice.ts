@@ -21,10 +21,7 @@ const choose: Follow = (hands, task, { volume: Volume = '', from: From = '' }) =
 };
 
 const remedies: readonly (readonly [RegExp, Follow])[] = [
-  [
-    / since the restore \(host-(?<node>\w+).*: start that node/,
-    (hands, task, { node = '' }) => hands.repair(node, task),
-  ],
+  [/ of the managers \(host-(?<node>\w+).*: start that node/, (hands, task, { node = '' }) => hands.repair(node, task)],
   [
     /: use it with "skein volume assign --from (?<from>\S+) (?<volume>\S+) (?<node>\S+)"/,
     (hands, task, { volume: Volume = '', from: From = '', node: Node = '' }) =>

@@ -5,7 +5,7 @@
 import { isRetired } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
-import { isOnNode, isWanted, newVolume, satisfiesPlacement } from '../../tasks.ts';
+import { isOnNode, newVolume, satisfiesPlacement } from '../../tasks.ts';
 import { moveOf } from '../../volumes/claims.ts';
 import { unheardNodes } from '../../volumes/roll-call.ts';
 import type { TestCluster } from '../cluster.ts';
@@ -35,6 +35,8 @@ export interface Write {
 
 /** The facts at the moment when a task got its node. */
 interface Placement {
+  /** Its slot and node. */
+  readonly home: string;
   /** The number of the last write until then. */
   readonly writes: number;
   /** Each volume had its data on a node that could run the task. */
@@ -106,7 +108,7 @@ export class Causes {
     const placement = this.#placementOf(task);
     const isElsewhere = !writes(task) && last.task.nodeId !== task.nodeId;
     if (isElsewhere && (last.number > placement.writes || this.#newHomes.has(task.nodeId))) return 'overtaken';
-    if (policy === 'follow' && this.#remarked.has(keyOf(task)) && !placement.couldStay) return 'failover';
+    if (policy === 'follow' && this.#isFailover(task)) return 'failover';
     const isTaken = this.#holders(last).some(
       ([id, copy]) => placement.taken.includes(id) || this.#isOthers(copy, last),
     );
@@ -120,6 +122,15 @@ export class Causes {
     if (writes(task) && wasFellow) return 'takenAlong';
     const missed = this.#missed.get(last);
     return missed === 'followsAtOnce' && policy !== 'follow' ? undefined : missed;
+  }
+
+  /** An update may replace the task that has failed over before it starts. Its successor goes to the same node. */
+  #isFailover(task: Task): boolean {
+    return [...this.#placements].some(([key, { home, couldStay, writes: before }]) => {
+      const hasWritten = this.#all.slice(before).some((each) => homeOf(each.task) === home);
+      const isMeant = key === keyOf(task) || (writes(task) && home === homeOf(task) && !hasWritten);
+      return isMeant && !couldStay && this.#remarked.has(key);
+    });
   }
 
   #noticeTask(task: Task, before: Task | undefined): void {
@@ -141,14 +152,12 @@ export class Causes {
       this.#missed.set(last, isAwaited ? 'followsAtOnce' : 'outOfReach');
     }
     const others = store.view((tx) => tx.list('task')).filter((each) => isOnNode(each) && writes(each));
-    // A task goes with one of its slot that is failing over.
-    const isTwin = (each: Task): boolean =>
-      homeOf(each) === homeOf(task) && isWanted(each) && this.#placements.get(keyOf(each))?.couldStay === false;
     return {
+      home: homeOf(task),
       writes: this.#all.length,
-      couldStay:
-        !others.some(isTwin) &&
-        volumesOf(task).every((name) => owed.some((last) => last.volume === name && this.#isAtHand(last, task))),
+      couldStay: volumesOf(task).every((name) =>
+        owed.some((last) => last.volume === name && this.#isAtHand(last, task)),
+      ),
       taken: others.flatMap((each) => (writes(task) && slotOf(each) !== slotOf(task) ? each.nodeId : [])),
     };
   }

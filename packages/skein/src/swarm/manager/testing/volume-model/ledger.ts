@@ -72,7 +72,7 @@ export class Ledger {
 
   moved(from: string, to: string, volume: string): void {
     const [copy, node] = [this.#copy(from, volume), this.#world.nodes.get(to)];
-    if (copy) this.#moved.set(copy, { node, disk: node.disk });
+    if (copy?.identity) this.#moved.set(copy, { node, disk: node.disk });
     this.#hasMoved = true;
   }
 
