@@ -37,9 +37,17 @@ export interface Rival extends Conflict {
 /** Stored services never change. */
 const labelsRead = new WeakMap<Service, Omit<Writer, 'slot' | 'isSurplus'>>();
 
-function programOf({ spec }: Service): string {
-  const { image = '', command, args, env } = spec?.task?.runtime.case === 'container' ? spec.task.runtime.value : {};
-  return JSON.stringify([image.replace(/(:[^/@]*)?(@.*)?$/, ''), command, args, env]);
+function programOf({ spec }: Service): Pick<Writer, 'program' | 'environment'> {
+  const {
+    image = '',
+    command,
+    args,
+    env = [],
+  } = spec?.task?.runtime.case === 'container' ? spec.task.runtime.value : {};
+  return {
+    program: JSON.stringify([image.replace(/(:[^/@]*)?(@.*)?$/, ''), command, args]),
+    environment: JSON.stringify(env),
+  };
 }
 
 function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
@@ -51,7 +59,7 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
   return {
     service: serviceName(service),
     stack: labels[stackLabel] ?? '',
-    program: programOf(service),
+    ...programOf(service),
     createdMs: createdMs(service),
     writtenMs: service.meta?.updatedAt ? timestampMs(service.meta.updatedAt) : 0,
     wish: isShareImplied ? undefined : value,

@@ -8,8 +8,9 @@ export interface Writer {
   readonly slot: bigint;
   /** '' outside of a stack. */
   readonly stack: string;
-  /** The image's repository, the command and the environment. */
+  /** The image's repository and the command. */
   readonly program: string;
+  readonly environment: string;
   /** When the service was created, and when a command last wrote it. In milliseconds. */
   readonly createdMs: number;
   readonly writtenMs: number;
@@ -30,12 +31,12 @@ export interface Writer {
  * - `leftover`: the file no longer has the arriving one
  * - `undeclared`: no file has both
  * - `twin`: a stack without a record runs one program under two names. That may be meant, so it only gets a warning
- * - `renamed`: the same, but the deployment that has created the arriving service has left the present one out
+ * - `renamed`: in such a stack, the deployment that has created the arriving service has left the present one out
  */
 export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin' | 'renamed';
 
-/** The services of one deployment are written within this time of each other. */
-const deploymentMs = 5_000;
+/** The services of one deployment are written within this time of each other. Two with one program are rare, and suspect sooner. */
+const deploymentMs = { sameProgram: 3_000, any: 60_000 } as const;
 
 export const asksToShare = ({ wish }: Writer): boolean => wish === 'share' || wish === 'follow';
 
@@ -61,15 +62,17 @@ const verdictOn = decision<Pair, Objection | 'allowed'>(
     'both are replicas of a service in a file': ({ isOneService, file, arriving, present }) =>
       isOneService && file && (arriving.isSurplus || present.isSurplus ? 'surplus' : 'allowed'),
     // Docker's client writes every service of its file, also an unchanged one.
-    'a later deployment runs the same program under another name': ({ isOneStack, file, arriving, present }) =>
+    'a later deployment has left the present service out': ({ isOneStack, file, arriving, present }) =>
       isOneStack &&
       !file &&
-      arriving.program === present.program &&
-      arriving.createdMs > present.writtenMs + deploymentMs &&
+      arriving.createdMs - present.writtenMs >
+        deploymentMs[arriving.program === present.program ? 'sameProgram' : 'any'] &&
       'renamed',
     // Without a record, the services of a stack count as those of one file.
     'their stack has no record': ({ isOneStack, file, arriving, present }) =>
-      isOneStack && !file && (arriving.program === present.program ? 'twin' : 'allowed'),
+      isOneStack &&
+      !file &&
+      (arriving.program + arriving.environment === present.program + present.environment ? 'twin' : 'allowed'),
     'the file no longer has the arriving service': ({ isOneStack, file, arriving }) =>
       isOneStack && !file?.services.includes(arriving.service) && 'leftover',
     'the file no longer has the present service': ({ isOneStack, file, present }) =>

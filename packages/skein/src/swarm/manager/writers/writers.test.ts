@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { adoptDefaultsOf, serviceSpec, setImage } from '../testing/cluster.ts';
 import { MovingCluster } from '../testing/moving-cluster.ts';
-import { constrain, label, withVolumes } from '../testing/volume-specs.ts';
+import { constrain, containerOf, label, withVolumes } from '../testing/volume-specs.ts';
 import { type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
 import { caseCounts } from '../volumes/cases.ts';
 import { writersQuestion } from './rule.ts';
@@ -161,7 +162,10 @@ for (const name of ['a named volume', 'a bind mount'] as const)
     cluster.deploy({ db: 1 }, { records: false });
     cluster.settle();
     const [old] = cluster.running();
-    const renamed = cluster.deploy({ postgres: 1 }, { records: false, change: (spec) => setImage(spec, 'ubuntu:24') });
+    const renamed = cluster.deploy(
+      { postgres: 1 },
+      { records: false, change: (spec) => Object.assign(containerOf(spec.task), { image: 'ubuntu:24', env: ['V=2'] }) },
+    );
     assert.match(renamed, /^WARNING: shop_postgres.1 has to wait: .* belongs to shop_db.1.* deploy with --prune/);
     assert.match(cluster.settle().waiting, /belongs to shop_db.1/);
     cluster.deploy({ postgres: 1 }, { records: false, prune: true });
@@ -172,9 +176,20 @@ test("Docker's client can add a second service with the same program, or with an
   await using cluster = new WritingCluster(forms['a named volume']);
   cluster.deploy({ db: 1 }, { records: false });
   cluster.settle();
-  assert.equal(cluster.deploy({ tool: 1 }, { records: false, change: (spec) => setImage(spec, 'tool') }), '');
-  cluster.deploy({ second: 1, db: 1 }, { records: false });
+  const change = (spec: ServiceSpec) => spec.annotations?.name === 'shop_tool' && setImage(spec, 'tool');
+  cluster.run(120_000, 1_000);
+  cluster.deploy({ tool: 1, second: 1, db: 1 }, { records: false, change });
   assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 3]);
+});
+
+test("a service with another image waits, too, if a later deployment of Docker's client has left the writer out", async () => {
+  await using cluster = new WritingCluster(forms['a named volume']);
+  cluster.deploy({ db: 1 }, { records: false });
+  cluster.run(120_000, 1_000);
+  cluster.deploy({ vectors: 1 }, { records: false, change: (spec) => setImage(spec, 'pgvector') });
+  assert.match(cluster.settle().waiting, /belongs to shop_db.1.* If the file has both, deploy it again/);
+  cluster.deploy({ db: 1 }, { records: false });
+  assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 2]);
 });
 
 test("in a swarm of 0.4.0, a service that Docker's client has renamed only gets a warning", async () => {
