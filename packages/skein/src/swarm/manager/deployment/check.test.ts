@@ -261,3 +261,10 @@ test('a deployment learns what contradicts a shared node', async () => {
     /^a: volume x is on host-n1, which does not meet/,
   );
 });
+
+test('a task goes to the only node on which its empty directory was prepared', async () => {
+  await using swarm = await swarmWithBusyNode();
+  swarm.putPath('/srv/db', ['n3'], 'empty');
+  await swarm.deploy(shared('db', [], bind('/srv/db')));
+  assert.equal(swarm.ps('db'), 'n3 RUNNING');
+});

@@ -10,6 +10,7 @@ import { isJob, isServing, isWanted, templateOf } from '../tasks.ts';
 import { nodeName } from '../volumes/claims.ts';
 import { isMovable } from '../volumes/data.ts';
 import { volumesOf } from '../volumes/homes.ts';
+import { unheardNodes } from '../volumes/roll-call.ts';
 import { forecast, type Question, successorOf } from './forecast.ts';
 
 /** After this many nodes have failed to fetch an image, no further one tries. */
@@ -85,7 +86,7 @@ export class Successors {
     const place = kept && 'node' in kept ? kept : forecast(question, nodes, isUsable);
     plan.next = 'node' in place ? { ...successorOf(question), preparedNode: place.node.id } : undefined;
     if ('reason' in place) {
-      const isUnsettled = planned.length > 0 || nodes.some(isOnItsWayBack);
+      const isUnsettled = planned.length > 0 || nodes.some(isOnItsWayBack) || unheardNodes(tx).length > 0;
       return (
         failure ?? this.#stuck(plan, place.reason, isUnsettled ? patienceMs.unsettled : leaves ? 0 : patienceMs.calm)
       );

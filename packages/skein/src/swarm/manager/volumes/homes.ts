@@ -188,7 +188,11 @@ function ofPath(
     .flatMap(({ nodeId }) => (tx.get('node', nodeId)?.status?.state === NodeStatus_State.DOWN ? nodeId : []));
   if (filled.length === 0 && missing.length > 0 && lost.length > 0)
     return [{ volume, nodeIds: [...lost, ...nodesWhere('empty')], origin: 'found' }];
-  if (filled.length === 0) return [];
+  // The user may have prepared an empty directory, for example on a disk of its own.
+  if (filled.length === 0)
+    return missing.length > 0 && nodesWhere('empty').length > 0
+      ? [{ volume, nodeIds: nodesWhere('empty'), origin: 'preferred' }]
+      : [];
   const present = tx.list('node').flatMap(({ id }) => (missing.includes(id) || filled.includes(id) ? [] : id));
   return [
     { volume, nodeIds: [...filled, ...present], origin: 'found' },

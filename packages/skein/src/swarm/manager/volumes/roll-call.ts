@@ -50,5 +50,5 @@ export function rollCallObstacle(tx: ReadTransaction, volume: string): string | 
   const [first, ...others] = unheardNodes(tx, volume).map((id) => nodeName(tx, id));
   if (first === undefined || tx.list('cluster')[0]?.chosenVolumes.includes(volume)) return undefined;
   const more = others.length > 0 ? ` and ${others.length} more` : '';
-  return `volume ${volume} may have a newer copy on a node or disk that has been away since the restore (${first}${more}): start that node with its disks, or run "skein node rm" if it is lost for good. To go on without it: "skein volume assign ${volume} NODE"`;
+  return `volume ${volume} may have a newer copy on a node or disk that has been away since the restore or recovery of the managers (${first}${more}): start that node with its disks, or run "skein node rm" if it is lost for good. To go on without it: "skein volume assign ${volume} NODE"`;
 }
