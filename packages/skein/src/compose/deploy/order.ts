@@ -9,7 +9,7 @@ import { requireSchedule } from '../../base/engine-client/schedule.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
 import { isJob } from './changes.ts';
-import { Failures, runsForever, shortPatienceMs, type Waiting } from './failures.ts';
+import { Failures, hasFailed, runsForever, shortPatienceMs, type Waiting } from './failures.ts';
 import { type PlannedService, writePlanned } from './services.ts';
 import type { Target } from './target.ts';
 
@@ -173,7 +173,9 @@ export class OrderedDeployment {
     const { action, name } = progress.service;
     progress.isStarted = upMs >= 0 || startedMs >= startMs;
     progress.isReady = upMs >= 0 && state !== 'updating' && state !== 'rollback_started';
-    progress.isStable = progress.isReady && (job || action === 'keep' || state === 'completed' || upMs >= stableMs);
+    // A service that keeps crashing also runs now and then.
+    const isProven = action === 'keep' ? !current.some(hasFailedLately) : state === 'completed';
+    progress.isStable = progress.isReady && (job || isProven || upMs >= stableMs);
 
     const pending = tasks.find(({ state, error }) => ['new', 'pending'].includes(state) && error !== '');
     const next = tasks.find(({ state }) => !good.includes(state));
@@ -190,6 +192,9 @@ export class OrderedDeployment {
     this.#shown.set(name, text);
   }
 }
+
+const hasFailedLately = (task: Task): boolean =>
+  hasFailed(task) && Date.now() - Date.parse(task.Status?.Timestamp ?? '') < shortPatienceMs;
 
 /** @returns why the manager gave up an update of this deployment. */
 function updateProblem({ service: { action } }: Progress, { UpdateStatus: status }: Service): string | undefined {
