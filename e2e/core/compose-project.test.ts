@@ -150,6 +150,26 @@ test('a Compose project is deployed, changed and rolled back without a failed re
 
   if (!isLong) return;
   cluster.skipFinalChecks('services');
+  await context.test('scaling the database fails with the remedy, and starts no second writer', () => {
+    const { exitCode, stderr } = run('skein service scale shop_db=2');
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /belongs to shop_db.1, .*: raise the replicas of shop_db in its file and deploy that/);
+    must('skein service scale shop_db=1');
+    assert.equal(tasksOf('db'), database);
+  });
+
+  await context.test('a service that keeps crashing also fails the deployment that is repeated', () => {
+    const crash =
+      '{ image: "postgres:17", command: [sh, -c, "sleep 2; exit 1"], deploy: { restart_policy: { delay: 1s } } }';
+    writeFileSync(path('crash.yaml'), `services: { app: ${crash} }`);
+    for (const round of ['first', 'second']) {
+      const { exitCode, stdout, stderr } = run('skein stack deploy --compose --wait-timeout 15s -c crash.yaml crash');
+      assert.equal(exitCode, 1, `${round}: ${stdout}${stderr}`);
+      assert.match(stderr, /timed out waiting for crash_app/);
+    }
+    must('skein stack rm crash');
+  });
+
   await context.test('a failed migration shows its log, and the application stays as it is', () => {
     const before = tasksOf('web');
     appendFileSync(path('app/schema.sql'), 'alter table missing add note text;\n');

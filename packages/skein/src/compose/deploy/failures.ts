@@ -4,8 +4,8 @@ import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
 import { mayFinish } from '../../base/containers/compose-labels.ts';
 import { withoutOutput } from '../../base/containers/evidence.ts';
-import { rivalWriterIn } from '../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
+import { BarredTasks } from '../../base/engine-client/barred-tasks.ts';
 import { demultiplex } from '../../base/engine-client/demultiplex.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
 import { isOfLatestRun, isTerminal, stateOf } from '../../base/engine-client/progress.ts';
@@ -23,8 +23,6 @@ const logTimeoutMs = 10_000;
 export const shortPatienceMs = 60_000;
 /** For stacks without an order, whose tasks rely on restarts. */
 export const longPatienceMs = 5 * 60_000;
-/** A pending task shows its former reason until the manager has looked at it again. */
-const rivalPatienceMs = 5_000;
 
 export interface Waiting {
   /** Ends when the last service is written, not when it is ready. */
@@ -76,10 +74,7 @@ export class Failures {
   /** The latest failed task, by service ID. */
   readonly #latest = new Map<Service['ID'], Task>();
 
-  /** When a task began to wait for another writer, by service ID. */
-  readonly #barredSince = new Map<Service['ID'], number>();
-  readonly #planned: readonly string[];
-
+  readonly #barred: BarredTasks;
   readonly #later = new LaterChanges();
 
   private constructor(
@@ -89,7 +84,7 @@ export class Failures {
     known: Set<Task['ID']>,
     planned: readonly string[],
   ) {
-    this.#planned = planned;
+    this.#barred = new BarredTasks(planned);
     this.#target = target;
     this.#patienceMs = patienceMs;
     this.#deadline = timeoutMs > 0 ? performance.now() + timeoutMs : Number.POSITIVE_INFINITY;
@@ -161,22 +156,7 @@ export class Failures {
     const latest = failed.find(({ ID }) => ID === this.#latest.get(service.ID)?.ID);
     const isRollingBack = service.UpdateStatus?.State?.startsWith('rollback');
     if (latest && !isRollingBack && isFinal(service, latest, tasks)) return `its task failed: ${errorOf(latest)}`;
-    return problem ?? this.#barred(service, tasks);
-  }
-
-  /** @returns why a task waits for a writer that stays. Another service of the plan may yet give its data up. */
-  #barred(service: Service, tasks: readonly Task[]): string | undefined {
-    const errors = tasks.flatMap(
-      (task) => (stateOf(task) === 'pending' && task.DesiredState === 'running' && task.Status?.Err) || [],
-    );
-    const error = errors.find((each) => {
-      const rival = rivalWriterIn(each);
-      return rival !== undefined && (rival === nameOf(service) || !this.#planned.includes(rival));
-    });
-    const since = this.#barredSince.get(service.ID) ?? performance.now();
-    if (error === undefined) this.#barredSince.delete(service.ID);
-    else this.#barredSince.set(service.ID, since);
-    return performance.now() - since > rivalPatienceMs ? error : undefined;
+    return problem ?? this.#barred.check(service, tasks);
   }
 
   /** @throws CommandError after the timeout. */

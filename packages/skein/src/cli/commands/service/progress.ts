@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { withoutOutput } from '../../../base/containers/evidence.ts';
 import type { Service, Task } from '../../../base/engine-api/index.ts';
+import { BarredTasks } from '../../../base/engine-client/barred-tasks.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { activeNodes, awaitedBy, readProgress, stateOf } from '../../../base/engine-client/progress.ts';
 import { isForced, requireSchedule } from '../../../base/engine-client/schedule.ts';
@@ -44,6 +45,7 @@ class Watch {
   readonly #name: string;
   readonly #board: ProgressBoard;
   readonly #later = new LaterChanges();
+  readonly #barred = new BarredTasks();
   #convergedAt: number | undefined;
   #rollback = false;
   #closing: string | undefined;
@@ -140,6 +142,8 @@ class Watch {
     const filters = filterQuery([], { service: [service.ID ?? ''], '_up-to-date': ['true'] });
     const [tasks, nodes] = await Promise.all([client.list('/tasks', { query: { filters } }), client.list('/nodes')]);
     if (withFailures) this.#showFailures(tasks);
+    const barred = withFailures ? this.#barred.check(service, tasks) : undefined;
+    if (barred) throw new CommandError(barred);
     const progress = readProgress(service, tasks, activeNodes(nodes));
     this.#board.showProgress(progress, this.#rollback);
     await this.#showAwaited(service);

@@ -1,0 +1,33 @@
+/** Tells a command that its task waits for another writer, which no more waiting will change. */
+import { rivalWriterIn } from '../containers/task-waits.ts';
+import type { Service, Task } from '../engine-api/index.ts';
+import { stateOf } from './progress.ts';
+
+/** A pending task shows its former reason until the manager has looked at it again. */
+const patienceMs = 5_000;
+
+export class BarredTasks {
+  /** When a task began to wait, by service ID. BOUNDED by the command's services. */
+  readonly #since = new Map<Service['ID'], number>();
+  readonly #planned: readonly string[];
+
+  /** @param planned the services that the command writes. They may yet give their data up. */
+  constructor(planned: readonly string[] = []) {
+    this.#planned = planned;
+  }
+
+  /** @returns why a task waits for a writer that stays. */
+  check(service: Service, tasks: readonly Task[]): string | undefined {
+    const errors = tasks.flatMap(
+      (task) => (stateOf(task) === 'pending' && task.DesiredState === 'running' && task.Status?.Err) || [],
+    );
+    const error = errors.find((each) => {
+      const rival = rivalWriterIn(each);
+      return rival !== undefined && (rival === service.Spec?.Name || !this.#planned.includes(rival));
+    });
+    const since = this.#since.get(service.ID) ?? performance.now();
+    if (error === undefined) this.#since.delete(service.ID);
+    else this.#since.set(service.ID, since);
+    return performance.now() - since > patienceMs ? error : undefined;
+  }
+}
