@@ -16,6 +16,8 @@ const pauseMs = 100;
 
 export interface FakeVolume {
   writes: number[];
+  /** The label of a volume that stands for an anonymous one. */
+  slot?: string;
   /** The move that has installed it. */
   arrival?: string;
   identity?: VolumeIdentity | undefined;
@@ -158,7 +160,8 @@ export class FakeNodes {
     const missingDisks = Object.fromEntries([...node.missing].map((name) => [name, 'Its files were on a disk']));
     const volumes = [...node.volumes]
       .filter(([name]) => !node.missing.has(name))
-      .map(([name, { writes, identity }]) => ({
+      .map(([name, { writes, identity, slot }]) => ({
+        slot,
         name,
         kind: 'local' as const,
         options: {},

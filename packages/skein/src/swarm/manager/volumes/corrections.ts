@@ -87,7 +87,8 @@ export function correctClaims(
   const strays = inventory.volumes.flatMap((copy) =>
     unsure.has(copy.name) ? [] : strayClaims(tx, nodeId, copy, uncorrected),
   );
-  writeClaims(tx, [...claimsIn(tx).all, ...strays, ...anonymousClaims(tx, nodeId, inventory)]);
+  writeClaims(tx, [...claimsIn(tx).all, ...strays]);
+  writeClaims(tx, [...claimsIn(tx).all, ...anonymousClaims(tx, nodeId, inventory)]);
   const isComplete = [...unsure].every((volume) => moveOf(tx, volume, nodeId));
   if (isComplete) noteAnswer(tx, nodeId, inventory);
   return [...marks.values()];

@@ -255,3 +255,15 @@ test('a swarm that has lost its store gives each replica its own copy again', as
   await swarm.scale(3n);
   assert.deepEqual(nodes(), ['n3', 'n2', 'n1']);
 });
+
+test('a slot returns to its anonymous volume, which the restored store had forgotten', async () => {
+  await using swarm = await Swarm.with();
+  await swarm.deploy(withVolumes('app', [], { policy: 'share', replicas: 0 }));
+  const identity = { data: 'a', generation: 1, owner: 'app.1' };
+  swarm.nodes.get('n3').volumes.set('app.1.hash', { writes: [0], identity, slot: `${swarm.id('app')}.1` });
+  await swarm.backUp()();
+  await swarm.pass(2);
+  swarm.update(swarm.id('app'), (spec) => Object.assign(spec.mode.value ?? {}, { replicas: 1n }));
+  await swarm.pass(6);
+  assert.equal(swarm.ps('app'), 'n3 RUNNING');
+});

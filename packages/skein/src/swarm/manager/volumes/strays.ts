@@ -30,7 +30,7 @@ interface Stray {
   /** The current claims whose slots may have written this copy: those of the same data, and its owner's. */
   readonly related: readonly VolumeClaim[];
   /** The slot that the copy names, if that has no current claim for the volume. */
-  readonly forgotten: Pick<VolumeClaim, 'service' | 'slot'> | undefined;
+  readonly forgotten: Pick<VolumeClaim, 'service' | 'slot' | 'serviceId'> | undefined;
 }
 type Finding = Partial<Omit<VolumeClaim, '$typeName'>>;
 
@@ -38,11 +38,10 @@ type Finding = Partial<Omit<VolumeClaim, '$typeName'>>;
 export function strayClaims(
   tx: ReadTransaction,
   nodeId: string,
-  { name: volume, identity }: NodeVolume,
+  { name: volume, identity, slot: label }: NodeVolume,
   uncorrected: Claims,
 ): VolumeClaim[] {
-  // At the limit, a new claim would only push out another one, which the next answer brings back.
-  if (!identity || moveOf(tx, volume, nodeId) || uncorrected.all.length >= maximumClaims) return [];
+  if (!identity || moveOf(tx, volume, nodeId)) return [];
   const { data, generation } = identity;
   const current = claimsIn(tx).ofVolume(volume).filter(isCurrent);
   const isClaimed = claimsOn(tx, volume, nodeId).some(
@@ -65,14 +64,19 @@ export function strayClaims(
         (claim) => claim.generation > 0 && claim.nodeId !== nodeId && slotName(claim) === identity.owner,
       ),
     ],
-    forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : ownerOf(identity),
+    forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : ownerOf(identity, label),
   });
-  return findings.map((finding) => ({ ...newClaim(tx, { volume, nodeId, data, generation }), ...finding }));
+  // At the limit, a new claim would push out another one, which the next answer brings back.
+  const hasRoom = uncorrected.all.length < maximumClaims;
+  return findings
+    .filter(({ state }) => hasRoom || state === State.NEWER)
+    .map((finding) => ({ ...newClaim(tx, { volume, nodeId, data, generation }), ...finding }));
 }
 
-function ownerOf({ owner = '' }: VolumeIdentity): Stray['forgotten'] {
+/** @param label `SERVICE_ID.SLOT` on a volume that stands for an anonymous one. */
+function ownerOf({ owner = '' }: VolumeIdentity, label = ''): Stray['forgotten'] {
   const [, service, slot] = /^(.+)\.(\d+)$/.exec(owner) ?? [];
-  return service && slot ? { service, slot: BigInt(slot) } : undefined;
+  return service && slot ? { service, slot: BigInt(slot), serviceId: label.replace(/\.\d+$/, '') } : undefined;
 }
 
 /** Without the ID of its service, the slot yields to another one that the store knows as the copy's writer. */
