@@ -40,10 +40,10 @@ import {
 } from '../volumes/claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
 import { mountsOf, userOf } from '../volumes/data.ts';
-import { type Group, groupOf, tasksUsing } from '../volumes/groups.ts';
+import { type Group, groupOf } from '../volumes/groups.ts';
 import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
-import { serviceNeeding } from '../volumes/needs.ts';
+import { checkRemoval } from '../volumes/removal.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
 import { find } from './lookup.ts';
@@ -223,33 +223,8 @@ export class VolumeControl implements VolumeRequests {
     // A node lists a container's anonymous volume only when it measures it.
     const measure = (): string[] => (/^[0-9a-f]{64}$/.test(volume) ? [volume] : []);
     const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === nodeId, measure });
-    const copy = copyIn(inventories.get(nodeId), volume);
-    const isOnDisk = this.#store.view((tx) => {
-      if (moveOf(tx, volume, nodeId))
-        throw new SkeinError('Conflict', `volume ${volume} is being moved: wait for that`);
-      const [task] = tasksUsing(tx, nodeId, [volume]);
-      if (task)
-        throw new SkeinError('Conflict', `${nameOfSlot(task).Name} uses volume ${volume} on ${node}: stop it first`);
-      const row = listCopies(tx, inventories).find(({ Name, NodeID }) => Name === volume && NodeID === nodeId);
-      const isPlain = (copy?.kind ?? 'local') === 'local';
-      const isValid = row?.State === 'untracked' ? copy?.identity && !copy.isEmpty : row && row.State !== 'stale';
-      const service = isValid && isPlain && !force ? serviceNeeding(tx, volume, copy?.slot) : undefined;
-      if (service !== undefined)
-        throw new SkeinError(
-          'Conflict',
-          `volume ${volume} on ${node} is not stale, and service ${service} may need its data: see "skein volume ls --cluster". To give the data up, add --force`,
-        );
-      // The node or its disk may be back when the order arrives, with a copy that nobody has checked.
-      if (silent.has(nodeId) && !force)
-        throw new SkeinError(
-          'Unavailable',
-          `cannot check volume ${volume} on ${node}: ${silent.get(nodeId)}. Try again, or run "docker volume rm" there`,
-        );
-      if (inventories.has(nodeId) && !copy && !row && !force)
-        throw new SkeinError('NotFound', `get ${volume}: no such volume`);
-      // Only its claims are left of a copy that is missing.
-      return silent.has(nodeId) || copy !== undefined || (inventories.has(nodeId) && row === undefined);
-    });
+    const request = { volume, node, nodeId, force, inventories, silence: silent.get(nodeId) };
+    const isOnDisk = this.#store.view((tx) => checkRemoval(tx, request)) === 'disk';
     if (isOnDisk) await this.#nodes().order(nodeId, { op: 'remove', volume }, withTimeout(signal, measureTimeoutMs));
     this.#store.update((tx) =>
       changeClaims(tx, (claim) => (claim.nodeId === nodeId && claim.volume === volume ? [] : claim)),
