@@ -130,10 +130,10 @@ const ofCurrent = decision<Facts, Correction>(
       identity?.data === claim.data &&
       identity.generation >= claim.generation &&
       settled(claim, identity.successor ? claim : identity),
-    // A restored store has forgotten that the user has reset the volume.
+    // A restored store has forgotten that the user has reset the volume, or that the slot has failed over to other data.
     'the slot has made a newer copy in its place': ({ claim, identity }) =>
       identity?.owner === slotName(claim) &&
-      identity.generation > claim.generation &&
+      identity.generation >= claim.generation &&
       !identity.successor &&
       settled(claim, identity),
     'the next task creates the copy': ({ claim }) => isOrdered(claim) && { claim },
