@@ -155,7 +155,7 @@ test('a Compose project is deployed, changed and rolled back without a failed re
     assert.equal(exitCode, 1);
     assert.match(stderr, /belongs to shop_db.1, .*: raise the replicas of shop_db in its file and deploy that/);
     must('skein service scale shop_db=1');
-    assert.equal(tasksOf('db'), database);
+    assert.deepEqual(tasksOf('db'), database);
   });
 
   await context.test('a service that keeps crashing also fails the deployment that is repeated', () => {

@@ -152,6 +152,8 @@ class Application {
       const [id = '', name = ''] = line.split(' ');
       specs = specs.replace(new RegExp(`"${id}\\w*"`, 'g'), `"${name}"`);
     }
+    // Only Skein records the file's writers.
+    specs = specs.replace(/,"skein.stack.writers":"[^"]*"/g, '');
     specs = specs.replaceAll(`${stack}_`, '').replaceAll(`"com.docker.stack.namespace":"${stack}"`, '"namespace":""');
     return Object.fromEntries(
       specs
