@@ -39,7 +39,7 @@ test('the manager hears of the platforms of images with volumes, if the nodes di
   assert.deepEqual(await platformsOn('x86_64', 'x86_64'), [undefined, undefined]);
 });
 
-test('the planned node becomes a label, which is no reason to update a service', async () => {
+test('the planned node becomes a label, and that label alone updates no service', async () => {
   const [planned, plain] = [await prepared([], [{ Services: ['app_a'], NodeID: 'n2' }]), await prepared([])];
   assert.equal(planned.spec.Labels?.['skein.stack.node'], 'n2');
   assert.deepEqual(changesOf(planned.spec, plain.spec, new Map()), []);

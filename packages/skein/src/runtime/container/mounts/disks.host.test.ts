@@ -87,7 +87,7 @@ for (const [layout, { point, use = async () => 'data' }] of Object.entries(layou
     assert.equal(await disks.missing(name), undefined);
   });
 
-test('files that a user has put on another disk are no loss, but a link to an empty directory is', async (t) => {
+test('a node accepts files on another disk, but refuses a link to an empty directory', async (t) => {
   const { at, disks, mount, linkData } = await openHost(t);
   mount('old');
   linkData('old');

@@ -61,7 +61,7 @@ export function checkVolumes(
 
 type Placed = Pick<VolumeCheck, 'Nodes' | 'Errors' | 'Warnings'>;
 
-/** The group with the fewest nodes chooses first. A group that the deployment does not change is no reason to refuse it. */
+/** The group with the fewest nodes chooses first. An unchanged group never fails the deployment. */
 function placeAll(nodes: GroupNodes, groups: readonly Sharing[]): Placed {
   const placed: Placed = { Nodes: [], Errors: [], Warnings: [] };
   const counted = groups.map((group) => ({ group, choices: nodes.suitable(group).length }));

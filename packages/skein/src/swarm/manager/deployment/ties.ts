@@ -16,10 +16,10 @@ import { isOnSharedStorage } from './sharing.ts';
 /** More would not fit on a line. */
 const namedTies = 3;
 
-/** What keeps a service on its node. */
+/** A tie keeps a service on its node. */
 interface Tie {
   readonly text: string;
-  /** What ends this tie, besides the remedies for all data. */
+  /** This advice ends the tie, besides the remedies for all data. */
   readonly remedy?: string;
   /** The tie is that only one node has this path. Other ties are data. */
   readonly lonePath?: string;

@@ -24,7 +24,7 @@ export function chooseAsPlanned(
   return placement.choose(task, questions, slot, barred);
 }
 
-/** @returns no node if there is no plan, if the slot has its data, or if its fellows are elsewhere. */
+/** @returns the nodes that the plan excludes. It excludes none if the slot has its data, or if services that share it run elsewhere. */
 function unplannedNodes(tx: ReadTransaction, slot: SlotSpec): string[] {
   const planned = slot.service.spec?.annotations?.labels[plannedNodeLabel];
   if (planned === undefined || !shares(slot.service)) return [];

@@ -21,7 +21,7 @@ export const maximumClaims = 6_000;
 
 export const kinds: Readonly<Record<VolumeKind, Kind>> = { local: Kind.LOCAL, mounted: Kind.MOUNTED, free: Kind.FREE };
 
-/** What the disk of a replaced copy says, for each state of its claim. */
+/** The disk of a replaced copy stores this word for each state of its claim. */
 export const hows: Partial<Record<State, Successor['how']>> = {
   [State.MOVED]: 'moved',
   [State.GIVEN_UP]: 'assigned',

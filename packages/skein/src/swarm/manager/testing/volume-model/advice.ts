@@ -1,7 +1,7 @@
 /** For tests: a user who reads why a task waits, and does the first thing that the text advises. */
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 
-/** What the user can do. Nodes are given by ID. */
+/** The user acts through these functions. They take the IDs of nodes. */
 export interface Hands {
   /** Starts the node, mounts its disk, and lets it run the task. @returns false if nothing was wrong, or it is gone. */
   repair(nodeId: string, task: Task): boolean;
