@@ -16,7 +16,7 @@ const rowsIn = {
     ['net'],
     ['base'],
   ],
-  'tasks/': [['reach'], ['exec', 'image-sharing', 'volumes'], ['executor']],
+  'tasks/': [['reach'], ['exec', 'https', 'image-sharing', 'volumes'], ['executor']],
   'runtime/': [['buildkit'], ['build', 'standalone'], ['container'], ['images', 'logs'], ['containerd', 'registry']],
   'swarm/': [
     ['node'],

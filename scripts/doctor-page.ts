@@ -23,6 +23,8 @@ const reports: Readonly<Record<CheckName, string>> = {
     "an address that is used twice; a network with less than 10 % free addresses; a host's route that overlaps an overlay network",
   leftovers: "Skein's objects in the kernel that belong to no container and no network",
   versions: 'nodes with different versions, and nodes with dockerd. Both are notes',
+  https:
+    'only with the label `skein.https`: a name without a DNS record; an address at which this manager does not reach the proxy, or another server; a certificate that is missing, was not renewed, or is your own and expires within 14 days; a port on which no task listens; a snippet that Caddy refuses; a proxy that fails',
   nodes:
     "a node that is down, is listed twice, has a clone, or has no session; a manager that is unreachable or locked; no leader; an etcd that is down or near its quota; a closed TCP 2377; another machine with a node's IPv4 address",
   services:

@@ -10,6 +10,7 @@ export type {
   DataPathChange,
   DefaultsDiff,
   DrainPlan,
+  HttpsStatus,
   NodeDrain,
   RebalanceProgress,
   Rebalancing,

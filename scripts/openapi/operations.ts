@@ -14,6 +14,7 @@ import {
 } from '../../packages/skein/src/api/routes/cluster-volumes.ts';
 import { doctorRequest } from '../../packages/skein/src/api/routes/diagnosis.ts';
 import { createBody } from '../../packages/skein/src/api/routes/exec.ts';
+import { httpsSettingsBody, renewalBody } from '../../packages/skein/src/api/routes/https.ts';
 import { digestsBody } from '../../packages/skein/src/api/routes/images.ts';
 import { growBody, labelsBody } from '../../packages/skein/src/api/routes/network-growth.ts';
 import { stackBody } from '../../packages/skein/src/api/routes/stacks.ts';
@@ -162,6 +163,30 @@ export const operations: readonly Operation[] = [
     parameters: [network],
     request: labelsBody,
     content: json('NetworkLabels'),
+  },
+  {
+    id: 'getHttps',
+    route: 'GET /skein/https',
+    summary: "Lists the names of the label `skein.https` with their certificates, and the state of each node's proxy",
+    commands: ['https ls', 'https inspect'],
+    content: json('HttpsStatus'),
+  },
+  {
+    id: 'configureHttps',
+    route: 'POST /skein/https/settings',
+    summary: "Changes the swarm's settings for HTTPS",
+    description: 'A setting that is left out stays. An empty one gets its default.',
+    commands: ['swarm update'],
+    request: httpsSettingsBody,
+    status: 204,
+  },
+  {
+    id: 'renewCertificate',
+    route: 'POST /skein/https/renew',
+    summary: "Has the leader order a name's certificate now",
+    commands: ['https renew'],
+    request: renewalBody,
+    status: 204,
   },
   {
     id: 'getPolicyStatus',

@@ -6,7 +6,7 @@ import { policyText, reachText } from '../model/policy.ts';
 import { cluster, filter, matches, subject } from '../state.ts';
 
 /** Services join them without naming them, or not at all. */
-const builtIn = ['bridge', 'host', 'none', 'ingress', 'docker_gwbridge'];
+const builtIn = ['bridge', 'host', 'none', 'ingress', 'docker_gwbridge', 'skein-https'];
 
 type Service = ClusterState['services'][number];
 

@@ -21,7 +21,7 @@ export const limitedHeader = 'skein-limited';
 
 /** Requests that only concern the cluster. The leader accepts no others from managers. */
 const clusterPath =
-  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|defaults\/[^/]+|grants(\/revoke)?|rebalance|stacks\/check|swarm\/(network|remote-containers)))$/;
+  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|defaults\/[^/]+|grants(\/revoke)?|https(\/(renew|settings))?|rebalance|stacks\/check|swarm\/(network|remote-containers)))$/;
 /** These also have answers without a leader: a host has networks of its own. */
 const mixedPath = /^\/networks(\/.*)?$/;
 

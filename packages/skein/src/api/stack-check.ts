@@ -5,6 +5,7 @@ import { SkeinError } from '../base/index.ts';
 import { type Service, ServiceSchema } from '../base/swarmkit/gen/objects_pb.js';
 import { AnnotationsSchema } from '../base/swarmkit/gen/types_pb.js';
 import { checkConfigSpec } from '../swarm/manager/control/configs.ts';
+import { checkClaims } from '../swarm/manager/control/https-labels.ts';
 import { applyLabels } from '../swarm/manager/control/labels.ts';
 import { checkFileName, checkName } from '../swarm/manager/control/names.ts';
 import { checkNetworkSettings } from '../swarm/manager/control/networks.ts';
@@ -41,6 +42,7 @@ export function stackErrors(
       applyLabels(spec, replaced.find((each) => each.spec?.annotations?.name === spec.annotations?.name)?.spec);
       checkHostNetwork(spec, new Set(spec.task?.networks.map(({ target }) => target)));
       const service = create(ServiceSchema, { id: key, spec });
+      checkClaims(service, holders);
       checkPorts(service, holders);
       holders.push(service);
     }),

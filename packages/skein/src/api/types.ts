@@ -131,7 +131,7 @@ export interface EngineOptions {
   readonly nodeVolumes: Pick<NodeVolumes, 'export' | 'import'>;
   /** For the disks of all nodes. */
   readonly nodes: {
-    readonly channels: NodeChannels & Pick<NodeQueries, 'nodes'>;
+    readonly channels: NodeChannels & Pick<NodeQueries, 'nodes' | 'ask'>;
     readonly needs: Pick<ImageNeeds, 'isNeeded'>;
     readonly volumeNeeds: Pick<VolumeNeeds, 'isNeeded'>;
     /** @returns whether the caller is a manager now. */

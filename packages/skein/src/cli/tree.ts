@@ -25,6 +25,7 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
     summary: 'Compare and adopt the defaults of a release',
     load: () => defaults(),
   },
+  { section: 'swarm', name: 'https', summary: 'Manage the names and certificates of HTTPS', load: () => https() },
   { section: 'swarm', name: 'node', summary: 'Manage Swarm nodes', load: () => node() },
   { section: 'swarm', name: 'policy', summary: 'Explain the policy between services', load: () => policy() },
   { section: 'swarm', name: 'secret', summary: 'Manage Swarm secrets', load: () => objects('secret') },
@@ -38,6 +39,7 @@ const compose = async () => (await import('./commands/compose.ts')).composeComma
 const container = async () => (await import('./commands/container/index.ts')).containerCommands;
 const context = async () => (await import('./commands/context.ts')).contextCommands;
 const defaults = async () => (await import('./commands/defaults.ts')).defaultsCommands;
+const https = async () => (await import('./commands/https.ts')).httpsCommands;
 const image = async () => {
   const [{ build }, { imageCommands }] = await Promise.all([
     import('./commands/build.ts'),

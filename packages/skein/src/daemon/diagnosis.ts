@@ -22,6 +22,7 @@ import {
   type HostFacts,
   type HostUsage,
   type HostWatch,
+  httpsFacts,
   membershipOf,
   type NetworkUsage,
   type NodeFacts,
@@ -127,6 +128,8 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
         return facts && this.#swarm && { ...facts, policy: wantedPolicy(this.#swarm) };
       },
       traffic: (signal) => this.#traffic(signal),
+      https: async (signal) =>
+        this.#swarm?.status().controlAvailable ? httpsFacts(this.#swarm.control(), this.queries, signal) : undefined,
       current: async (signal) => this.#swarm?.managerGroup()?.current(signal),
     });
     this.#background = new BackgroundDoctor({

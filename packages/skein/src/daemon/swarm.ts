@@ -1,9 +1,10 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { join } from 'node:path';
 import { lackOf } from '../base/host/disk-space.ts';
 import { collectAtSteadyGrowth } from '../base/host/garbage.ts';
-import { allowancePlugins } from '../base/index.ts';
+import { allowancePlugins, systemClock } from '../base/index.ts';
 import { defaultsPlugin } from '../base/swarmkit/features.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../net/cluster/index.ts';
 import { hostRoutes } from '../net/links/index.ts';
@@ -15,6 +16,7 @@ import { type HostExecutorFactory, openSwarmNode, type SwarmNode } from '../swar
 import { NodeVolumes } from '../swarm/rpc/index.ts';
 import { serveExecs, TaskExecs } from '../tasks/exec/index.ts';
 import { Attachments, ContainerExecutor, notePresentDisks, parseGenericResource } from '../tasks/executor/index.ts';
+import { caddyIn, NodeProxy, ProxyFiles, serveProxy } from '../tasks/https/index.ts';
 import { ClusterPulls, ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
@@ -30,7 +32,7 @@ import { openVerdicts, policyFacts, policyPlugins } from './policy.ts';
 import type { DaemonProcess } from './process.ts';
 import { removeTaskContainers } from './removal.ts';
 import { serviceSocketPath } from './service-sockets.ts';
-import { labelsOf } from './translate.ts';
+import { labelsOf, registrySettings } from './translate.ts';
 import { productVersion } from './version.ts';
 
 export type SwarmParts = Readonly<Awaited<ReturnType<typeof openSwarm>>>;
@@ -98,6 +100,15 @@ export async function openSwarm(
     fastPath: settings['fast-path'],
     logger: log('keeper'),
   });
+  const proxy = parts.use(
+    new NodeProxy({
+      files: new ProxyFiles(join(daemon.paths.execRoot, 'https')),
+      run: caddyIn(runtime.execs),
+      clock: systemClock,
+      logger: log('https'),
+    }),
+  );
+  serveProxy({ ...networking, queries, proxy, mayOrder: (caller) => diagnosis.mayOrder(caller), logger });
 
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys, identity }) => {
     const cluster = new ClusterNetwork({
@@ -143,6 +154,7 @@ export async function openSwarm(
       attachments,
       policy,
       serviceList: networking.serviceList,
+      proxy,
       tlsInfo,
       fitness: watch,
       isDiskLow: async () => lackOf(await spaceOf(daemon, 'containerd'), 'low') !== undefined,
@@ -165,6 +177,10 @@ export async function openSwarm(
       logger: log('swarm'),
       createExecutor,
       nodeVolumes,
+      httpProxies: () => {
+        const { httpsProxy = '', noProxy = '' } = registrySettings(daemon.live.current);
+        return { httpsProxy, noProxy };
+      },
       afterLeaving: () => removeTaskContainers(runtime, network),
       quotaBytes: settings['swarm-etcd-quota'],
       electionMs: settings['swarm-raft-election-tick'] * 1000,

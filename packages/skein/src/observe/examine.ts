@@ -49,6 +49,8 @@ export interface DoctorOptions {
   readonly cluster: () => ClusterFacts | undefined;
   /** The traffic that is not healthy. */
   readonly traffic: (signal: AbortSignal) => Promise<CountedTraffic>;
+  /** Undefined on a worker, and in a swarm without the label skein.https. */
+  readonly https?: (signal: AbortSignal) => Promise<Snapshot['https']>;
   /** Resolves when this manager has everything that the leader has. Resolves at once on a worker. */
   readonly current: (signal: AbortSignal) => Promise<void>;
 }
@@ -110,12 +112,13 @@ export class Doctor {
   }
 
   async #lookAt(checks: readonly CheckName[], signal: AbortSignal): Promise<Snapshot> {
-    const [snapshot, noLeader, traffic] = await Promise.all([
+    const [snapshot, noLeader, traffic, https] = await Promise.all([
       this.#look(signal),
       checks.includes('nodes') || checks.includes('services') ? this.#noLeader(signal) : undefined,
       checks.includes('traffic') ? this.#options.traffic(signal) : undefined,
+      checks.includes('https') ? this.#options.https?.(signal) : undefined,
     ]);
-    return { ...snapshot, noLeader, ...traffic };
+    return { ...snapshot, noLeader, ...traffic, ...(https && { https }) };
   }
 
   async #noLeader(signal: AbortSignal): Promise<string | undefined> {

@@ -18,6 +18,7 @@ export { type CountedTraffic, Doctor } from './examine.ts';
 export { clusterFacts, clusterNodes, type NetworkUsage } from './facts/cluster.ts';
 export { collectFacts, type FactSources, type RunningContainer } from './facts/collect.ts';
 export { type ConnectionSources, connectionFacts, failedConnectionsOf } from './facts/connections.ts';
+export { httpsFacts } from './facts/https.ts';
 export { pluginFaults } from './facts/plugins.ts';
 export { membershipOf } from './facts/reach.ts';
 export { recordsOf } from './facts/records.ts';

@@ -1,10 +1,11 @@
 /** The specs that the role `deploy` may write. None of them reaches the host or another stack. */
 import { containerNamesLabel, linksLabel } from '../../base/containers/compose-labels.ts';
 import type * as api from '../../base/engine-api/index.ts';
-import { findLabel, skeinLabels } from '../../base/labels/index.ts';
+import { coversDomain, findLabel, skeinLabels } from '../../base/labels/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { defaultCapabilities } from '../../runtime/container/index.ts';
+import { routesOf } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import type { NetworkCreateBody } from '../convert/node-network.ts';
@@ -94,6 +95,11 @@ export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: Servi
   );
   for (const volume of Labels?.[skeinLabels.volumesWith.key]?.split(',') ?? [])
     demand(isNameOf(tx, stack, volume), `follow the volume ${volume}`);
+  for (const { name } of routesOf(spec))
+    demand(
+      (role.Domains ?? []).some((granted) => coversDomain(granted, name)),
+      `serve the name ${name}: grant it with --domain`,
+    );
   const driver = task?.LogDriver?.Name || 'json-file';
   demand(['json-file', 'local', 'none'].includes(driver), `use the log driver ${driver}, which runs on the host`);
   // Without a name, the options would go to the host's default driver.

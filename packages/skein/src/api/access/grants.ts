@@ -14,12 +14,16 @@ export const grantOf = (key: string, role: Role): Grant =>
     key,
     name: role.Name,
     role: role.Role,
-    ...(role.Role === 'read' ? { logs: role.Logs } : { stacks: role.Stacks, networks: role.Networks }),
+    ...(role.Role === 'read'
+      ? { logs: role.Logs }
+      : { stacks: role.Stacks, networks: role.Networks, domains: role.Domains ?? [] }),
   });
 
 /** @throws ZodError for a role of a later release. */
-export const roleOf = ({ name: Name, role: Role, logs, stacks, networks }: Grant): Role =>
-  roleShape.parse(Role === 'read' ? { Role, Name, Logs: logs } : { Role, Name, Stacks: stacks, Networks: networks });
+export function roleOf({ name: Name, role: Role, logs, stacks, networks, domains }: Grant): Role {
+  const ofDeploy = { Stacks: stacks, Networks: networks, ...(domains.length > 0 && { Domains: domains }) };
+  return roleShape.parse({ Role, Name, ...(Role === 'read' ? { Logs: logs } : ofDeploy) });
+}
 
 export function judge({ grants, revokedNames, revokedKeys }: Grants, { name, key, role }: Claim): Verdict {
   const refused = (reason: string): Verdict => ({

@@ -1,12 +1,15 @@
 /** The roles of limited clients. docs/operations/access.md describes them. */
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
+import { domainOf } from '../../base/labels/index.ts';
 
 export const roleName = z.string().regex(/^\w[\w.@-]{0,127}$/, { error: 'must be letters, digits and "_.@-"' });
 /** These would be the host's own networks. */
 const network = roleName.refine((each) => !['host', 'bridge', 'ingress'].includes(each), {
   error: 'cannot be granted',
 });
+
+const domain = z.string().refine((each) => domainOf(each) === each, { error: 'must be a domain name in lower case' });
 
 export const fingerprint = z
   .string()
@@ -19,6 +22,8 @@ export const roleShape = z.discriminatedUnion('Role', [
     Name: roleName,
     Stacks: z.array(roleName).min(1).max(100),
     Networks: z.array(network).max(100).default([]),
+    // Earlier releases refuse a role with this member, so it is absent if it is empty.
+    Domains: z.array(domain).min(1).max(100).exactOptional(),
   }),
 ]);
 

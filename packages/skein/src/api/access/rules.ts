@@ -1,12 +1,14 @@
 /** The routes of each role. A route that is not listed here is refused before its handler runs. */
 import type * as api from '../../base/engine-api/index.ts';
 import type { ConfigSpec, SecretSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { routesOf } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { networkCreateBody, withIpv6 } from '../convert/node-network.ts';
 import { configSpec, secretSpec } from '../convert/secret.ts';
 import { serviceSpec } from '../convert/service.ts';
 import { pathParameter } from '../parameters.ts';
 import { checkBody } from '../routes/cluster-volumes.ts';
+import { renewalBody } from '../routes/https.ts';
 import { labelsBody } from '../routes/network-growth.ts';
 import { findNetwork } from '../routes/networks.ts';
 import { stackBody } from '../routes/stacks.ts';
@@ -175,6 +177,28 @@ function networkRules(engine: Engine, role: DeployRole): Rules {
   };
 }
 
+function httpsRules(control: () => Control, role: DeployRole): Rules {
+  return {
+    'GET /skein/https': {
+      view: (answer) => {
+        const status = answer as api.HttpsStatus;
+        const Routes = status.Routes.filter(({ Stack }) => role.Stacks.includes(Stack));
+        return { ...status, Routes, Settings: { ...status.Settings, Contact: '' } };
+      },
+    },
+    'POST /skein/https/renew': {
+      check: async (call) => {
+        const { Name } = decodeOwnBody(renewalBody, await call.json());
+        const own = control().store.view((tx) =>
+          tx.list('service').filter(({ spec }) => isOwn(role, spec?.annotations?.labels)),
+        );
+        if (!own.some(({ spec }) => routesOf(spec).some(({ name }) => name === Name)))
+          throw refusal(role, `renew the certificate of ${Name}, which none of its services has`);
+      },
+    },
+  };
+}
+
 function rulesOf(engine: Engine, role: Role): Rules {
   if (role.Role === 'read') return role.Logs ? { ...reading, ...logs } : reading;
   const control = (): Control => engine.swarm.control();
@@ -185,6 +209,7 @@ function rulesOf(engine: Engine, role: Role): Rules {
     ...fileRules(control, role, 'secret'),
     ...fileRules(control, role, 'config'),
     ...networkRules(engine, role),
+    ...httpsRules(control, role),
   };
 }
 

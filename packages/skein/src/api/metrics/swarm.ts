@@ -14,7 +14,7 @@ export function swarmMetrics({ swarm }: Engine): Metric[] {
     tasks: transaction.list('task').map((task) => asCounted(task, transaction.get('node', task.nodeId))),
     services: transaction.list('service').length,
     networks: transaction.list('network').length,
-    secrets: transaction.list('secret').length,
+    secrets: transaction.list('secret').filter(({ internal }) => !internal).length,
     configs: transaction.list('config').length,
   }));
   const leads = objects?.nodes.some(({ id, managerStatus }) => id === nodeId && managerStatus?.leader) ?? false;

@@ -10,6 +10,7 @@ import { containerRoutes } from './containers.ts';
 import { defaultsRoutes } from './defaults.ts';
 import { diagnosisRoutes } from './diagnosis.ts';
 import { execRoutes } from './exec.ts';
+import { httpsRoutes } from './https.ts';
 import { imageRoutes } from './images.ts';
 import { labRoutes } from './lab.ts';
 import { logRoutes } from './logs.ts';
@@ -57,6 +58,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...diagnosisRoutes(engine),
     ...trafficRoutes(engine),
     ...policyRoutes(engine),
+    ...httpsRoutes(engine),
     ...labRoutes(engine),
     ...unsupportedRoutes(),
   ].map(withRemovals);

@@ -69,6 +69,8 @@ export class FakeControl {
       confirmUnlockKey: () => {},
       answerForTasks: () => {},
       adoptDefaults: () => {},
+      configureHttps: () => assert.fail('the fake has no proxy'),
+      requestCertificate: () => assert.fail('the fake has no proxy'),
       grants: () => create(ClusterSchema),
       grant: () => assert.fail('the fake keeps no grants'),
       revoke: () => assert.fail('the fake keeps no grants'),

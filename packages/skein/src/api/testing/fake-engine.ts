@@ -98,8 +98,9 @@ export const fakeTraffic: EngineOptions['traffic'] = {
   queries: async () => ({ results: { own: 3 }, upstreamTotals: new Map([['192.0.2.53', { slow: 2 }]]) }),
 };
 
+const noNode = () => Promise.reject(new Error('the fake has no nodes'));
 export const noNodes: EngineOptions['nodes'] = {
-  channels: { open: () => Promise.reject(new Error('the fake has no nodes')), serve: () => undefined, nodes: () => [] },
+  channels: { open: noNode, ask: noNode, serve: () => undefined, nodes: () => [] },
   needs: { isNeeded: async () => false },
   volumeNeeds: { isNeeded: async () => false },
   mayOrder: () => false,

@@ -65,8 +65,11 @@ function attributesOf(event: StoreEvent): Attributes | undefined {
       return nodeAttributes(event as StoreEvent<'node'>);
     case 'service':
       return serviceAttributes(event as StoreEvent<'service'>);
+    case 'secret': {
+      const { internal, spec } = (event as StoreEvent<'secret'>).object;
+      return internal ? undefined : { name: spec?.annotations?.name ?? '' };
+    }
     case 'network':
-    case 'secret':
     case 'config':
       return { name: (event as StoreEvent<'network'>).object.spec?.annotations?.name ?? '' };
     default:

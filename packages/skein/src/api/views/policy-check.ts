@@ -1,6 +1,7 @@
 /** `skein policy check`: decides a connection from the labels in the store, without packets. */
 import { isIP } from 'node:net';
 import { didYouMean, printable } from '../../base/index.ts';
+import { proxyName } from '../../base/labels/index.ts';
 import { contains, parseAddress, parseSubnet } from '../../base/network/subnet.ts';
 import {
   commandFor,
@@ -48,6 +49,8 @@ export function checkConnection(rules: RuleSet, objects: Objects, from: string, 
   const server = endOf(objects, target);
   const decisions = client.networks
     .filter((network) => server.networks.includes(network))
+    // Only the proxy has names on its network, so no other client takes that way.
+    .filter((network) => nameOf(network) !== proxyName || client.member.name === proxyName)
     .map((network) => {
       const connection = { networkId: network.id, client: client.member, server: server.member, ...atPort };
       return withCommand(decide(rules, connection), nameOf(network));
@@ -88,7 +91,9 @@ function endOf({ services, networks }: Objects, name: string): End {
   }
   return {
     member: memberOf(service),
-    networks: overlays.filter(({ id }) => networkIdsOf(service).includes(id)),
+    networks: overlays.filter(
+      (each) => networkIdsOf(service).includes(each.id) || (service.spec?.task?.https && nameOf(each) === proxyName),
+    ),
     warnings: [],
   };
 }

@@ -2,6 +2,7 @@ export * from './client.ts';
 export * from './common.ts';
 export type * from './conformance.ts';
 export type * from './containers.ts';
+export type * from './https.ts';
 export type * from './images.ts';
 export type * from './networks.ts';
 export type * from './routes.ts';

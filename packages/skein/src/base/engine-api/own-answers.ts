@@ -1,5 +1,6 @@
 /** The shapes of the answers of Skein's own routes that commands read. The daemon may be of an earlier or a later release. */
 import * as z from 'zod';
+import type { HttpsCertificate, HttpsNode, HttpsStatus } from './https.ts';
 import type { Grant, SwarmGrants } from './routes.ts';
 import type { DataPathChange } from './swarm.ts';
 import type { ClusterDisks, ClusterPrune, DefaultsDiff } from './system.ts';
@@ -101,10 +102,35 @@ const defaults: z.ZodType<DefaultsDiff> = object({
 });
 const grants: z.ZodType<SwarmGrants> = object({
   Grants: z.array(
-    object({ Name: text, Key: text, Role: word<Grant['Role']>(), Logs: z.boolean(), Stacks: texts, Networks: texts }),
+    object({
+      Name: text,
+      Key: text,
+      Role: word<Grant['Role']>(),
+      Logs: z.boolean(),
+      Stacks: texts,
+      Networks: texts,
+      Domains: texts.exactOptional(),
+    }),
   ),
   RevokedNames: texts,
   RevokedKeys: texts,
+});
+
+const https: z.ZodType<HttpsStatus> = object({
+  Time: text,
+  Routes: z.array(
+    object({
+      ...{ Name: text, Path: text, Port: number, Service: text, ServiceID: text, Stack: text, Problem: text },
+      Listening: texts.exactOptional(),
+      Certificate: object({
+        Source: word<HttpsCertificate['Source']>(),
+        State: word<HttpsCertificate['State']>(),
+        ...{ Issuer: text, Expires: text, IsOrdering: z.boolean(), NextOrder: text, Error: text, Failed: text },
+      }),
+    }),
+  ),
+  Nodes: z.array(object({ Node: text, State: word<HttpsNode['State']>(), Problem: text, TakenPorts: texts })),
+  Settings: object({ Authority: text, AuthorityRoot: text, Contact: text, Image: text }),
 });
 
 /** Reports have grown with each release. These shapes have their outline, and the members that decide an exit code. */
@@ -129,6 +155,7 @@ const shapes: Readonly<Record<string, z.ZodType>> = {
   ...reports,
   'GET /skein/builds/ID': object({ Image: text }),
   'POST /skein/services/ID/exec': object({ Id: text }),
+  'GET /skein/https': https,
   'GET /skein/volumes': volumes,
   'POST /skein/volumes/moves': started,
   'GET /skein/volumes/moves/ID': move,

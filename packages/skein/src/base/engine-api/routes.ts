@@ -1,5 +1,6 @@
 import type { Labels, Sparse } from './common.ts';
 import type * as containers from './containers.ts';
+import type { HttpsSettings, HttpsStatus } from './https.ts';
 import type { BuildResult, Distribution, Image, ImageLayer, ImageSummary, RegistryAuth } from './images.ts';
 import type { EndpointSettings, IpamConfig, Network, NetworkCreate } from './networks.ts';
 import type { Service, ServiceSpec, StackCheck, StackObjects, Task } from './services.ts';
@@ -42,6 +43,7 @@ export interface ObjectRoutes {
   '/skein/swarm/network': DataPathChange;
   '/skein/disks': ClusterDisks;
   '/skein/grants': SwarmGrants;
+  '/skein/https': HttpsStatus;
   '/skein/volumes': ClusterVolumes;
   [path: `/skein/builds/${string}`]: Sparse<BuildResult>;
   [path: `/skein/defaults/${string}`]: DefaultsDiff;
@@ -127,6 +129,8 @@ export interface PostRoutes {
   '/skein/volumes/remove': Post<{ Volume: string; Node: string; Force?: boolean }>;
   '/skein/access': Post<AccessRequest>;
   '/skein/access/key': Post<{ Name: string; Key: string }>;
+  '/skein/https/settings': Post<Partial<HttpsSettings>>;
+  '/skein/https/renew': Post<{ Name: string }>;
   '/skein/grants': Post<Grant>;
   '/skein/grants/revoke': Post<{ Name: string; Keys: string[] }>;
   '/skein/swarm/remote-containers': Post<{ Enabled: boolean }>;
@@ -164,7 +168,7 @@ export interface PostRoutes {
 /** Skein's own: a role for a connection. */
 export type AccessRequest =
   | { Role: 'read'; Name: string; Logs: boolean }
-  | { Role: 'deploy'; Name: string; Stacks: string[]; Networks: string[] };
+  | { Role: 'deploy'; Name: string; Stacks: string[]; Networks: string[]; Domains?: string[] };
 
 export interface Grant {
   Name: string;
@@ -174,6 +178,8 @@ export interface Grant {
   Logs: boolean;
   Stacks: string[];
   Networks: string[];
+  /** For the label skein.https. Absent if there are none. */
+  Domains?: string[];
 }
 
 export interface SwarmGrants {

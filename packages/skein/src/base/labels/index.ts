@@ -1,4 +1,15 @@
 /** labels: the table of all `skein.*` labels, the checks of their values, and the warnings for those without an effect. */
+export {
+  addressOf,
+  coversDomain,
+  domainOf,
+  mostRoutes,
+  proxyHeader,
+  proxyName,
+  proxyPorts,
+  type Route,
+  readRoutes,
+} from './https.ts';
 export { belongsOn, findLabel, keyForPort, keysFor, valueProblems } from './lookup.ts';
 export { nearestKey } from './nearest.ts';
 export { invalidLabel, quoted } from './problems.ts';

@@ -35,6 +35,7 @@ const ofSchedule = {
   applies: 'at once, and disturbs no run',
   invalid: `${tolerated}, and the doctor reports it`,
 } as const;
+const ofHttps = { ...ofService, page: '../guides/https.md', applies: atOnce, invalid: rejected } as const;
 const hostAccess = { on: ['container'], role: 'admin', dockerd: 'harmful', applies: rolling } as const;
 
 const ofStack = (key: string, values: string, effect: string, on: Label['on'] = ['service']): Label => ({
@@ -78,6 +79,30 @@ export const skeinLabels = {
     values: 'volumes and paths, separated by commas',
     effect: 'With `share`: the first task also goes to the node of these. `--compose` sets it',
     applies: 'to new tasks, and restarts none',
+  },
+  https: {
+    ...ofHttps,
+    key: 'skein.https',
+    values: '`NAME[/PATH]:PORT`, separated by commas',
+    effect: 'Every node serves these names with a certificate, and passes their requests to this port of the service',
+    applies: 'at once. Adding or removing the label starts a rolling update',
+    dockerd: 'harmful',
+    needs: { feature: 'https', hasRule: true },
+  },
+  httpsCertificate: {
+    ...ofHttps,
+    key: 'skein.https.certificate',
+    page: '../guides/https.md#your-own-certificate',
+    values: 'secrets of the service, separated by commas',
+    effect: 'The names get the certificate and the key in these secrets, and Skein orders none',
+  },
+  httpsSnippet: {
+    ...ofHttps,
+    key: 'skein.https.snippet',
+    page: '../guides/https.md#a-snippet-for-caddy',
+    values: 'a config of the service',
+    effect: "The proxy applies the config's Caddyfile directives to the service's requests",
+    role: 'admin',
   },
   ingressSource: {
     ...ofService,
@@ -130,7 +155,7 @@ export const skeinLabels = {
         ? ['use a time of at most 10m, such as 45s, or 0 to refuse connections at once']
         : [],
     effect:
-      'How long new TCP connections wait for a task that listens. The default is `30s` with the defaults of 0.5.0, and otherwise `0`',
+      'How long new TCP connections wait for a task that listens. The default is `30s` with the defaults of 0.5.0 or with `skein.https`, and otherwise `0`',
     applies: atOnce,
   },
   imageFirst: {
@@ -327,6 +352,11 @@ export const skeinLabels = {
     ['volume'],
     'A slot took this anonymous volume over from an earlier task, which mounted it there',
     'a path',
+  ),
+  httpsNetwork: internal(
+    'skein.https.network',
+    ['network'],
+    'The network connects the [HTTPS proxy](https.md) with its services',
   ),
   buildkit: internal('skein.buildkit', ['standalone'], 'The container runs [BuildKit](builds.md#buildkit)'),
   holder: internal('skein.migration.holder', ['standalone'], 'A temporary container of `skein migrate`'),

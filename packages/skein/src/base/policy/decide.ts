@@ -1,5 +1,6 @@
 /** Decides connections. The kernel's maps, `skein policy check` and all explanations come from here. */
 
+import { proxyName } from '../labels/https.ts';
 import { contains, parseAddress, parseSubnet } from '../network/subnet.ts';
 import { shellWord } from '../text/shell-word.ts';
 import { formatEgressEntry, formatFromEntry, formatList, lastPort, portsOf } from './entries.ts';
@@ -122,7 +123,9 @@ function checksOf(rules: RuleSet, networkId: string, client: Member, server: Mem
   if (network === undefined) return `neither the network nor its services have ${fromLabel}`;
   if (client.name === server.name && client.standalone === server.standalone)
     return 'tasks of one service always reach each other';
-  const service = server.standalone ? undefined : rules.services.get(server.name);
+  // No label of a service, and no common stack, opens the proxy's network.
+  const isProxyNetwork = network.name === proxyName;
+  const service = server.standalone || isProxyNetwork ? undefined : rules.services.get(server.name);
   const checkOf = (kind: Check['kind'], owner: Rules, rule: Rule): Check => {
     const entries = rule.entries.filter(({ target }) => matchesName(target, client.name));
     return { kind, owner, key: fromLabel, rule, entries };
@@ -132,7 +135,7 @@ function checksOf(rules: RuleSet, networkId: string, client: Member, server: Mem
   const isReplaced = own.some(({ rule }) => rule.mode === 'enforce' || network.from?.mode === 'audit');
   if (network.from === undefined || isReplaced)
     return own.length > 0 ? own : `neither ${server.name} nor network ${network.name} has ${fromLabel}`;
-  if (client.stack !== '' && client.stack === server.stack && !network.from.implied)
+  if (client.stack !== '' && client.stack === server.stack && !network.from.implied && !isProxyNetwork)
     return own.length > 0 ? own : `both belong to stack ${client.stack}`;
   return [checkOf('network', network, network.from), ...own];
 }

@@ -41,6 +41,8 @@ const builtIn = [
   'grants',
   // The leader can order the node to fetch an image.
   'image-orders',
+  // The node runs the proxy of skein.https and the tasks behind it. As the leader, it orders their certificates.
+  'https',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -16,7 +16,7 @@ interface Limit {
 }
 
 function limitOf(flags: Flags, { environment }: Context): Limit | undefined {
-  const ofRole = ['role', 'logs', 'network', 'stack'].find((flag) => flags.changed(flag));
+  const ofRole = ['role', 'logs', 'network', 'stack', 'domain'].find((flag) => flags.changed(flag));
   if (flags.changed('key')) {
     if (ofRole) throw new CommandError(`with --key, the swarm decides about the role: remove --${ofRole}`);
     return { path: '/skein/access/key', body: { Name: checkName(flags.text('name')), Key: flags.text('key') } };

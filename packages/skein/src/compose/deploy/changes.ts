@@ -79,8 +79,10 @@ export function changesOf(before: Spec, after: Spec, networkNames: ReadonlyMap<s
 }
 
 /** @returns whether a change replaces all tasks. One of the placement only replaces tasks on nodes that no longer fit. */
-export const restartsTasks = ({ path }: Change): boolean =>
-  /^(?:TaskTemplate\.(?!Placement)|EndpointSpec|Labels\[skein\.publish\.)/.test(path);
+export const restartsTasks = ({ path, before, after }: Change): boolean =>
+  /^(?:TaskTemplate\.(?!Placement)|EndpointSpec|Labels\[skein\.publish\.)/.test(path) ||
+  // The tasks join the proxy's network, or leave it.
+  (path === 'Labels[skein.https]' && (before === undefined || after === undefined));
 
 /** @returns a line for a change. It leaves out the values that often hold passwords. */
 export function describe({ path, before, after }: Change): string {

@@ -1,6 +1,7 @@
 /** Builds a stack's images, and creates or updates its networks, secrets, configs and services. */
 
 import { CommandError } from '../../base/command-error.ts';
+import { awaitHttps, mentionHttps } from '../../base/engine-client/https.ts';
 import { serviceWarningLines } from '../../base/labels/index.ts';
 import { checkServices, refuseMistakes } from '../convert/check.ts';
 import { serviceName } from '../convert/scope.ts';
@@ -15,7 +16,7 @@ import { deployNetworks } from './networks.ts';
 import { OrderedDeployment } from './order.ts';
 import { certainLabels, requirePortScopes } from './port-scopes.ts';
 import { describePlanned, type ImageOptions, type PlannedService, planServices, writePlanned } from './services.ts';
-import { remove, type Target } from './target.ts';
+import { httpsWatchOf, remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
 import { noteTies, withLastingData } from './volumes.ts';
 import { type WriterOptions, withDeclaredWriters } from './writers.ts';
@@ -65,6 +66,10 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await secrets.removeUnused();
   await configs.removeUnused();
   if (options.compose) await noteTies(target, plan);
+  await (options.detach ? mentionHttps : awaitHttps)(
+    httpsWatchOf(target, options),
+    plan.map(({ spec }) => spec),
+  );
 }
 
 async function prune(target: Target, { name, services, inactive }: Stack): Promise<void> {

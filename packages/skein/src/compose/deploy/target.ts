@@ -1,6 +1,7 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { CallOptions, EngineClient, PostRoutes, ServiceSpec } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
+import type { HttpsWatch } from '../../base/engine-client/https.ts';
 import { beginServiceUpdate } from '../../base/engine-client/services.ts';
 import type { Reporter } from './reporter.ts';
 
@@ -68,3 +69,14 @@ export async function failing<Result>(what: string, done: Promise<Result>): Prom
     throw new CommandError(`failed to ${what}: ${error.message}`, 1, { cause: error });
   }
 }
+
+export const httpsWatchOf = (
+  { client, reporter, signal }: Target,
+  { timeoutMs }: Pick<HttpsWatch, 'timeoutMs'>,
+): HttpsWatch => ({
+  client,
+  signal,
+  timeoutMs,
+  say: (line) => reporter.say(line),
+  warn: (line) => reporter.warn(line),
+});

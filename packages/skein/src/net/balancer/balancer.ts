@@ -192,6 +192,10 @@ class Balancer implements LoadBalancer {
     this.#entrance.set(spec);
   }
 
+  blockedPorts(): BalancerReport['blocked'] {
+    return this.#meshPorts.inspect().blocked;
+  }
+
   inspect(): BalancerReport {
     const { published, blocked } = this.#meshPorts.inspect();
     const withoutReturnPath = this.#clients.withoutReturnPath();

@@ -212,6 +212,8 @@ export interface LoadBalancer extends AsyncDisposable {
   setEntrance(entrance: IngressEntrance | undefined): void;
   /** For diagnosis. Changes nothing. */
   inspect(): BalancerReport;
+  /** As in `inspect`, but it reads nothing from the kernel. */
+  blockedPorts(): readonly BlockedPort[];
   /** Unlike `inspect`, it reads nothing from the kernel, so each reading of the traffic can call it. */
   inspectWaits(): WaitReport;
 }

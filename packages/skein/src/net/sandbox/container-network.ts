@@ -155,7 +155,7 @@ export class ContainerNetwork implements Disposable {
     const positionOf = ({ networkId }: Endpoint): number => record.positions[networkId] ?? 0;
     const own = this.#topology
       .endpoints(record)
-      .filter(({ isIngress }) => !isIngress)
+      .filter(isChosen)
       .sort((a, b) => positionOf(a) - positionOf(b));
     // Nobody asked for the gateway's IPv6 address, and scripts expect one address from `hostname -i`.
     const gateway = attached?.gateway ? plainAddresses(attached.gateway).slice(0, 1) : [];
@@ -494,7 +494,7 @@ export class ContainerNetwork implements Disposable {
     const { spec } = record;
     const own = spec.settings.Dns ?? [];
     const inOrder = { ...record, spec: { ...spec, networks: this.#topology.sorted(spec, bySearchOrder) } };
-    const endpoints = this.#topology.endpoints(inOrder).filter(({ isIngress }) => !isIngress);
+    const endpoints = this.#topology.endpoints(inOrder).filter(isChosen);
     const searched = ({ networkId: id, networkName: name, networkAlias: alias }: Endpoint) => ({ id, name, alias });
     return {
       containerId: spec.containerId,
@@ -534,4 +534,6 @@ function linkOf(link: string): [alias: string, container: string] {
 /** @returns whether the container only has `lo`. */
 const isIsolated = ({ networks, service }: ContainerNetworkSpec): boolean =>
   networks.length === 0 && service === undefined;
+/** @returns whether the user has asked for the endpoint's network. */
+const isChosen = ({ isIngress, isBehindProxy }: Endpoint): boolean => !isIngress && !isBehindProxy;
 const isDefaultNetwork = ({ isLocal, networkName }: Endpoint): boolean => isLocal && networkName === defaultNetworkName;

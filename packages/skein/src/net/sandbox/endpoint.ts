@@ -1,9 +1,10 @@
 /** Descriptions of containers for DNS, gossip and the load balancer. */
+import { proxyName, skeinLabels } from '../../base/labels/index.ts';
 import type { BalancedClient, ReturnPathSpec, ThisNode } from '../balancer/types.ts';
 import type { PublishedEndpoint } from '../discovery/types.ts';
 import { plainAddress } from '../links/index.ts';
 import { subnetsOf } from '../overlay/index.ts';
-import type { OverlayContainer } from '../overlay/types.ts';
+import type { OverlayContainer, OverlayNetwork } from '../overlay/types.ts';
 import type { ContainerNetworkSpec, EndpointView } from './types.ts';
 
 /** libnetwork's value for a service without a virtual IP. */
@@ -15,10 +16,16 @@ export interface Endpoint extends EndpointView {
   /** The network exists on this host only. */
   readonly isLocal: boolean;
   readonly isIngress: boolean;
+  /** As in `onlyLeadsFromProxy`. */
+  readonly isBehindProxy?: true;
   /** The network's name in its stack's file, if that is another one. */
   readonly networkAlias?: string | undefined;
   readonly aliases: readonly string[];
 }
+
+/** The network of the HTTPS proxy only brings requests to a task behind it. The task gets no names and no way out from it. */
+export const onlyLeadsFromProxy = ({ service }: ContainerNetworkSpec, network: OverlayNetwork): boolean =>
+  skeinLabels.httpsNetwork.key in network.labels && service?.name !== proxyName;
 
 /** @returns the names and addresses by which other containers find the endpoint. */
 export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint, node?: ThisNode): PublishedEndpoint {
@@ -27,6 +34,8 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     .filter(({ networkId }) => networkId === endpoint.networkId)
     .map(({ address }) => plainAddress(address));
   const isIpv6 = (address: string): boolean => address.includes(':');
+  // Users choose these freely, and the proxy must not take one for another stack's service.
+  const chosenNames = endpoint.isBehindProxy ? [] : [hostname, service?.composeName ?? hostname];
   return {
     id: endpoint.id,
     networkId: endpoint.networkId,
@@ -40,7 +49,7 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     ingressPorts: endpoint.isIngress ? (service?.ingressPorts ?? []) : [],
     balancing: service?.balancing && { ...service.balancing, place: node?.property(service.balancing.prefer) ?? '' },
     aliases: endpoint.aliases,
-    taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname, service?.composeName ?? hostname])],
+    taskAliases: [...new Set([containerId.slice(0, shortIdLength), ...chosenNames])],
     local: endpoint.isLocal,
     ...(service?.hasEarlyNames && { hasEarlyNames: true }),
     ...(service?.servesEarly && { servesEarly: true }),

@@ -12,7 +12,7 @@ import {
 } from '../local/index.ts';
 import { subnetsOf } from '../overlay/index.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
-import type { Endpoint } from './endpoint.ts';
+import { type Endpoint, onlyLeadsFromProxy } from './endpoint.ts';
 import type { WantedInterface } from './interface-names.ts';
 import { turnsIpv6Off } from './ipv6-switch.ts';
 import type { NetworkRank } from './network-order.ts';
@@ -60,7 +60,8 @@ export class Topology {
         const named = { networkId: network.id, networkName: network.name, gateway: '', ipv6Gateway: '' };
         const networkAlias = network.labels[networkNameLabel];
         const own = { id, address, ipv6Address, mac, aliases, ...(networkAlias && { networkAlias }) };
-        return [{ ...named, ...own, isLocal: false, isIngress: network.ingress }];
+        const behindProxy = onlyLeadsFromProxy(spec, network) && { isBehindProxy: true as const };
+        return [{ ...named, ...own, ...behindProxy, isLocal: false, isIngress: network.ingress }];
       }
       const network = this.#nodeNetworks.get(place.networkId);
       const endpoint = bridgeEndpoints[place.networkId];
@@ -94,7 +95,9 @@ export class Topology {
   /** @returns whether the container reaches the outside through docker_gwbridge. Tasks without a network do. */
   #leavesByGateway(spec: ContainerNetworkSpec): boolean {
     if (this.wayOut(spec, 'ipv4') !== undefined) return false;
-    const own = spec.networks.filter((place) => place.kind === 'bridge' || !place.network.ingress);
+    const own = spec.networks.filter(
+      (place) => place.kind === 'bridge' || !(place.network.ingress || onlyLeadsFromProxy(spec, place.network)),
+    );
     if (own.length === 0) return spec.service !== undefined;
     return own.some((place) => place.kind === 'overlay' && !place.network.internal);
   }

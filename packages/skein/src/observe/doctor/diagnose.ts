@@ -10,6 +10,7 @@ import { checkConnections } from './checks/connections.ts';
 import { checkControl } from './checks/control.ts';
 import { checkEncryption } from './checks/encryption.ts';
 import { checkHost } from './checks/host.ts';
+import { checkHttps } from './checks/https.ts';
 import { checkLeftovers } from './checks/leftovers.ts';
 import { checkListener } from './checks/listener.ts';
 import { checkLookups } from './checks/lookups.ts';
@@ -55,6 +56,7 @@ const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = 
   addresses: checkAddresses,
   leftovers: checkLeftovers,
   versions: checkVersions,
+  https: checkHttps,
   nodes: checkNodes,
   services: (view) => [...checkServices(view), ...checkVolumes(view)],
   programs: (view) => [...checkPrograms(view), ...checkStandalone(view), ...checkStrain(view)],
@@ -76,9 +78,9 @@ export function diagnose(snapshot: Snapshot, selected: readonly CheckName[] = av
   return [...selected.flatMap((name) => checks[name]?.(view) ?? []), ...uncheckedHosts(view, selected)];
 }
 
-/** All checks but `services` need the facts of each host. A dockerd never has any, and `versions` says so. */
+/** All checks but `services` and `https` need the facts of each host. A dockerd never has any, and `versions` says so. */
 function uncheckedHosts(view: View, selected: readonly CheckName[]): Finding[] {
-  const unchecked = selected.filter((name) => name !== 'services');
+  const unchecked = selected.filter((name) => name !== 'services' && name !== 'https');
   const check = unchecked.includes('control') ? 'control' : unchecked[0];
   if (check === undefined) return [];
   const note = (subject: string, cause: string): Finding => {
@@ -137,8 +139,9 @@ export function reportOn(
 ): DoctorReport {
   const last = snapshots.at(-1);
   const { cluster } = last ?? {};
-  // Other hosts than managers have no services to check. If nothing else is wanted, the check says so.
-  const selected = wanted.filter((name) => name !== 'services' || cluster !== undefined || wanted.length === 1);
+  // Only managers have services to check, and only some swarms have HTTPS. If nothing else is wanted, the check runs anyway.
+  const idle = [...(cluster ? [] : ['services']), ...(last?.https ? [] : ['https'])];
+  const selected = wanted.filter((name) => !idle.includes(name) || wanted.length === 1);
   const findings = diagnoseAll(snapshots, selected).sort((left, right) => order[left.severity] - order[right.severity]);
   return {
     findings,

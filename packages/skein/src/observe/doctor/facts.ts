@@ -3,6 +3,7 @@
  * bug reports. New fields are optional, and the meaning of a field never changes.
  */
 
+import type { HttpsStatus } from '../../base/engine-api/index.ts';
 import type { BpfRefusal } from '../../base/index.ts';
 import type { EtcdCondition } from '../../swarm/replication/types.ts';
 import type { DiskContents } from '../host/disk-contents.ts';
@@ -507,6 +508,30 @@ export type Snapshot = {
   readonly uncounted?: readonly { readonly node: string; readonly reason: string }[];
   /** Why this manager could not confirm that it follows a leader; perhaps it was only slow. Undefined if it could, and on workers. */
   readonly noLeader?: string | undefined;
+  /** Only for the check `https`, on a manager of a swarm with the label skein.https. */
+  readonly https?: HttpsFacts | undefined;
+};
+
+export type HttpsFacts = {
+  readonly status: Omit<HttpsStatus, 'Settings'>;
+  readonly names: readonly PublicNameFacts[];
+};
+
+/** A name as the manager's DNS server knows it. */
+export type PublicNameFacts = {
+  readonly name: string;
+  /** The server says that it has no address. */
+  readonly isUnknown: boolean;
+  /** Why the server said nothing. */
+  readonly lookupError?: string;
+  /** Without the optional members, the swarm's proxy answers at the address. Errors are codes such as `ETIMEDOUT`. */
+  readonly addresses: readonly {
+    readonly address: string;
+    readonly httpError?: string;
+    readonly httpsError?: string;
+    /** The answer on port 80, if it is not the proxy's. */
+    readonly otherServer?: string;
+  }[];
 };
 
 /** The problems of a scheduled job. Times are in ISO 8601. */

@@ -16,6 +16,7 @@ export const allChecks = [
   'addresses',
   'leftovers',
   'versions',
+  'https',
   'nodes',
   'services',
   'programs',

@@ -1,6 +1,8 @@
 /** Finds the tasks behind a name, as the source sees them, and compares them with what the manager knows. Pure. */
+
 import { isIP } from 'node:net';
 import { editDistance } from '../../base/index.ts';
+import { proxyName } from '../../base/labels/index.ts';
 import type { Vacancy } from '../../net/balancer/index.ts';
 import { type Destination, shortName } from './directory.ts';
 import type { NameAnswer } from './lookup.ts';
@@ -126,7 +128,7 @@ function notFound(target: string, { outcome }: NameAnswer, context: NameContext)
     const names = (list: readonly { readonly name: string }[]): string =>
       list.map(({ name }) => name).join(', ') || 'none';
     const [service = source] = source.split('.');
-    const [network] = known.networks;
+    const network = known.networks.find(({ name }) => name !== proxyName);
     return {
       hops: [
         here(node, 'name', `"${target}" is not found: it shares no network with ${service}`, [

@@ -1,6 +1,8 @@
 /** Traces from a container of this host. */
+
 import { isIP } from 'node:net';
 import { normalizeAddress, Prefix } from '@skein/netlink';
+import { proxyName, skeinLabels } from '../../base/labels/index.ts';
 import type { WrongBalance } from '../../net/balancer/index.ts';
 import { plainAddresses } from '../../net/links/index.ts';
 import { subnetsOf } from '../../net/overlay/index.ts';
@@ -33,7 +35,10 @@ type Endpoint = OverlayContainer['endpoints'][number];
 export async function traceFrom(host: TracedHost, trace: LocalTrace, signal: AbortSignal): Promise<TraceReport> {
   const begin = performance.now();
   const { container, request } = trace;
-  const endpoints = container.endpoints.filter(({ network }) => !network.ingress);
+  const isProxy = container.containerName.startsWith(`${proxyName}.`);
+  const endpoints = container.endpoints.filter(
+    ({ network }) => !network.ingress && (isProxy || !(skeinLabels.httpsNetwork.key in network.labels)),
+  );
   const resolution = await resolveTarget(host, trace, endpoints, signal);
   const balance = wrongBalance(host, container, resolution);
   const tasks = await traceTasks(host, trace, endpoints, resolution, signal);

@@ -323,6 +323,7 @@ export class Session {
         // A later session may have begun meanwhile.
         signal.throwIfAborted();
         if (isComplete || message.services !== undefined) worker.setServices(message.services, isComplete);
+        if (message.proxy) worker.setProxy(message.proxy);
         if (isComplete || message.images) this.#options.images?.set(message.images?.orders ?? [], isComplete);
         if (isComplete) {
           worker.assign(message.changes);

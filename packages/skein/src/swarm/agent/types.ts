@@ -7,6 +7,7 @@ import type {
   ImageOrder,
   ImageReport,
   PolicyRules,
+  ProxyConfig,
   ServiceListChange,
   SessionMessage,
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
@@ -147,6 +148,8 @@ export interface Executor {
   setPolicy?(rules: PolicyRules | undefined): Promise<void>;
   /** Applies the service list, or a change of it. undefined: the manager has no such list. */
   setServices?(change: ServiceListChange | undefined, isComplete: boolean): void;
+  /** Hands the HTTPS proxy of this node its configuration. */
+  setProxy?(config: ProxyConfig): void;
   /** @returns whether the daemon is stopping in order to restart. The agent then tells the manager when it closes. */
   isRestarting?(): boolean;
   /** @returns whether the task's container runs, or has run. */

@@ -6,6 +6,7 @@ import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
   type PolicyRules,
+  type ProxyConfig,
   type ServiceListChange,
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { type Config, type Secret, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
@@ -91,6 +92,10 @@ export class Worker implements Dependencies {
 
   setServices(change: ServiceListChange | undefined, isComplete: boolean): void {
     this.#options.executor.setServices?.(change, isComplete);
+  }
+
+  setProxy(config: ProxyConfig): void {
+    this.#options.executor.setProxy?.(config);
   }
 
   /** Applies a COMPLETE message: it lists all assignments, and everything else is removed. Each session begins with one. */

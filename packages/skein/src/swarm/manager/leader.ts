@@ -11,6 +11,7 @@ import { DataKeyRotation } from './data-key-rotation.ts';
 import { DataPathChanger } from './data-path/index.ts';
 import { Drainer, followShutdown } from './drain/index.ts';
 import { type KeyExchange, ManagerStatuses, managersService, type Peers, RoleManager } from './group/index.ts';
+import { type HttpProxies, Issuer } from './https/index.ts';
 import { ImageOrders } from './image-orders.ts';
 import { Loop } from './loop.ts';
 import { type LocalRoute, startManagerLoops } from './loops.ts';
@@ -33,6 +34,7 @@ export interface LeaderOptions {
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
   readonly witness?: HostWitness | undefined;
   readonly nodeVolumes?: NodeVolumes | undefined;
+  readonly httpProxies?: (() => HttpProxies) | undefined;
 }
 
 /** Everything that only the leading manager runs: the loops, and the services for nodes. */
@@ -79,6 +81,8 @@ export class Leader implements AsyncDisposable {
     parts.use(new Loop(context, dataPath)).start();
     const survey = nodeVolumes && parts.use(new Survey(context, nodeVolumes));
     parts.use(startManagerLoops({ ...context, localRoutes, quarantine, survey, orders, successors }));
+    const issuer = parts.use(new Issuer({ ...context, httpProxies: options.httpProxies }));
+    parts.use(new Loop(context, issuer)).start();
     const mover = survey && parts.use(new Mover(context, nodeVolumes, survey, successors));
     parts.use(new RoleManager(replication, own.nodeId, logger));
     const members = () => replication.members();

@@ -5,7 +5,9 @@
 import { Allocator, type LocalRoute, type Quarantine } from './allocator/index.ts';
 import { BalanceLabels } from './balance-labels.ts';
 import { RootRotation } from './ca/index.ts';
+import { checkNewProxy } from './control/https-labels.ts';
 import { JobClock } from './cron/index.ts';
+import { ProxyKeeper, reconcileProxy } from './https/index.ts';
 import type { ImageOrders } from './image-orders.ts';
 import { KeyManager } from './keymanager.ts';
 import { Loop, type LoopContext } from './loop.ts';
@@ -38,6 +40,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
     new ClaimRecorder(options, options.survey),
     new TaskRecall(options),
     new Orchestrator(options, { successors: options.successors, spares }),
+    new ProxyKeeper(options, (tx) => reconcileProxy(tx, options, checkNewProxy)),
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine, options.survey),
     new BalanceLabels(options),

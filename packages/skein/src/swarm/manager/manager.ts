@@ -22,6 +22,7 @@ import { OwnCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
 import { FileEncryption, lockApplied } from './file-encryption.ts';
 import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
+import type { HttpProxies } from './https/index.ts';
 import { Leader } from './leader.ts';
 import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
@@ -74,6 +75,8 @@ export interface ManagerOptions {
   /** Whether this host can reach the nodes' hosts. */
   readonly witness?: HostWitness | undefined;
   readonly nodeVolumes?: NodeVolumes | undefined;
+  /** For the requests to an ACME authority. */
+  readonly httpProxies?: (() => HttpProxies) | undefined;
   /** Only given by `swarm init`. */
   readonly newCluster?: NewClusterOptions;
   /**

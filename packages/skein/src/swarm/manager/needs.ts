@@ -53,6 +53,12 @@ export const needs: readonly Need[] = [
       // Earlier releases stored the labels without applying them.
       readScopes(labels, task.endpoint?.spec?.ports ?? []).ports.some(({ scope }) => scope),
   },
+  {
+    feature: skeinLabels.https.needs.feature,
+    setting: skeinLabels.https.key,
+    remedy: upgrade,
+    applies: ({ task }) => Boolean(task.spec?.https),
+  },
   ...allLabels.flatMap(needOfLabel),
   {
     feature: skeinLabels.policyFrom.needs.feature,

@@ -8,6 +8,7 @@ import {
   NodeSpec_Availability,
   ServiceSpecSchema,
   type TaskSpec,
+  TaskSpec_HttpsPart,
   TaskSpecSchema,
 } from '../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -174,10 +175,11 @@ export function hasSameSpec(a: Task, b: Task): boolean {
   );
 }
 
-/** @returns whether a change from one template to the other replaces no running task, apart from the image's pin. */
+/** @returns whether a change from one template to the other replaces no running task, apart from the fields that managers set. */
 export function isSameTemplate(a: TaskSpec | undefined, b: TaskSpec | undefined): boolean {
   const unpinned = (spec: TaskSpec | undefined): TaskSpec => {
     const copy = withoutPlacement({ spec });
+    copy.https = TaskSpec_HttpsPart.NONE;
     if (copy.runtime.case === 'container') copy.runtime.value.imagePin = undefined;
     return copy;
   };

@@ -3,6 +3,7 @@
 import type {
   ClusterVolumes,
   DrainPlan,
+  HttpsSettings,
   NodeDrain,
   RebalanceProgress,
   Rebalancing,
@@ -73,6 +74,11 @@ export interface Control {
   answerForTasks(isOn: boolean): void;
   /** Gives the swarm and all its nodes the defaults of a release. */
   adoptDefaults(release: string): void;
+
+  /** @param image the container for `change.Image`, with its pin. Undefined for the default. */
+  configureHttps(change: Partial<HttpsSettings>, image?: ContainerSpec): void;
+  /** Orders a name's certificate now. @throws SkeinError FailedPrecondition if that would exceed a limit of the authority. */
+  requestCertificate(name: string): void;
 
   grants(): Grants;
   /** Replaces the grant of that name, and revokes its former key. @throws SkeinError Conflict if another one has the key. */

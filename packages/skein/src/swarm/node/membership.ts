@@ -5,6 +5,7 @@ import { type Logger, SkeinError, systemClock } from '../../base/index.ts';
 import { makeDirectoryDurably } from '../../base/state/index.ts';
 import { Agent } from '../agent/index.ts';
 import { managerRole, type NodeIdentity } from '../identity/index.ts';
+import type { HttpProxies } from '../manager/index.ts';
 import { type LocalRoute, Manager, type NewClusterOptions, notPromoted } from '../manager/index.ts';
 import { hasVote, killStrayEtcd } from '../replication/index.ts';
 import type { NodeVolumes } from '../rpc/index.ts';
@@ -29,6 +30,7 @@ export interface MembershipContext {
   readonly localRoutes: () => readonly LocalRoute[];
   /** For a manager of this node. */
   readonly nodeVolumes?: NodeVolumes;
+  readonly httpProxies?: () => HttpProxies;
   /** @returns the MTUs of the link with this address. */
   readonly hostNetwork?: (dataPathAddress: string) => NewClusterOptions['hostNetwork'];
   /** @param port 0 means 4789. @throws SkeinError FailedPrecondition if this host cannot have WireGuard at this UDP port. */
@@ -232,6 +234,7 @@ export class Membership implements AsyncDisposable {
       quotaBytes: this.#context.quotaBytes,
       witness: this.#host.witness,
       nodeVolumes: this.#context.nodeVolumes,
+      httpProxies: this.#context.httpProxies,
       onExpelled: (reason) => {
         logger.warn({ reason }, 'this node is no longer a manager');
         this.#isExpelled = true;

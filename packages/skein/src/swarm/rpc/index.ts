@@ -2,6 +2,7 @@
 export { announcementOf, hostnameIn } from './announcement.ts';
 export { Channel } from './channel.ts';
 export { type Orders, requireManager } from './managers-only.ts';
+export * from './proxies.ts';
 export { Queries } from './queries.ts';
 export type * from './types.ts';
 export * from './volumes.ts';

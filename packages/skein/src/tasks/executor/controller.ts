@@ -48,6 +48,7 @@ import { lastingVolumes } from './lasting-volumes.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
+import type { ProxyHost } from './proxy-host.ts';
 import { checkDisks, noteDisks } from './task-disks.ts';
 import { ImageFetch, type TaskImagesOptions } from './task-images.ts';
 import { checkBindSources, mountSpec, volumeNames, withSocket } from './task-mounts.ts';
@@ -89,6 +90,8 @@ export interface ControllerContext {
   readonly node: () => TemplateContext['node'];
   /** @returns the path of the host's socket for the label skein.socket. */
   readonly socketPath?: ((role: SocketRole) => string) | undefined;
+  /** Only for a task of the HTTPS proxy. */
+  readonly proxy?: ProxyHost | undefined;
   readonly logger: Logger;
   /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
   readonly admit?: () => void;
@@ -183,6 +186,8 @@ export class ContainerController implements TaskController {
       if (this.#context.runtime.state(this.containerId).Health?.Status === 'starting')
         this.#context.network.announce(this.containerId, this.#isAwaited);
       await this.#untilHealthy(signal);
+      const isRunning = (): boolean => this.#context.runtime.state(this.containerId).Running;
+      await this.#context.proxy?.start(this.containerId, isRunning, signal);
       if (this.#isAwaited)
         this.#context.network.warmUp(this.containerId, () => {
           this.#isAwaited = false;
@@ -197,6 +202,7 @@ export class ContainerController implements TaskController {
     const ending = new AbortController();
     const both = AbortSignal.any([signal, ending.signal]);
     const serving = this.#keepServing(both);
+    this.#context.proxy?.adopt(this.containerId);
     try {
       const exit = this.#context.runtime.wait(this.containerId, 'not-running', both);
       const outcome = await Promise.race([exit, this.#untilUnhealthy(both)]);
@@ -221,6 +227,7 @@ export class ContainerController implements TaskController {
       }
     }
     await this.#networkDown();
+    await this.#context.proxy?.release(this.containerId);
     // The task's successor may mount its volumes on another node as soon as it has ended.
     const volumes = volumeNames(containerSpecOf(this.#task), this.#template());
     await this.#context.runtime.releaseMounts(this.containerId, volumes).catch((cause: unknown) => {
@@ -413,12 +420,14 @@ export class ContainerController implements TaskController {
 
   async #create(spec: ContainerSpec, network: StartNetwork, imageId: string | undefined): Promise<void> {
     const template = this.#template();
+    const host = withSocket(hostConfig(spec, template), spec, this.#context.socketPath);
+    const { proxy } = this.#context;
     await this.#context.runtime.create({
       id: this.containerId,
       name: taskNameOf(this.#task),
       config: containerConfig(spec, this.containerId, template),
       imageId,
-      hostConfig: withSocket(hostConfig(spec, template), spec, this.#context.socketPath),
+      hostConfig: proxy ? { ...host, Mounts: [...host.Mounts, proxy.mount()] } : host,
       ...network,
       files: taskFiles(spec, this.#dependencies, template),
       nameVolume: await lastingVolumes(this.#task, this.#context.runtime),

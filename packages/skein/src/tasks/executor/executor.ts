@@ -9,8 +9,9 @@ import {
   requireAllowed,
 } from '../../base/index.ts';
 import { type Plugin, scopePlugin } from '../../base/swarmkit/features.ts';
-import type { PolicyRules, ServiceListChange } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { PolicyRules, ProxyConfig, ServiceListChange } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskSpec_HttpsPart } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type EncryptionKey,
   type GenericResource,
@@ -34,6 +35,7 @@ import { NodeOrders } from './ordered-images.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
+import type { ProxyHost } from './proxy-host.ts';
 import type { NodeServiceList } from './service-list.ts';
 import type { TaskImagesOptions } from './task-images.ts';
 import { thisNode } from './task-network.ts';
@@ -83,6 +85,7 @@ export interface ContainerExecutorOptions {
   readonly attachments: Attachments;
   readonly policy?: Pick<NodePolicy, 'receive' | 'admit' | 'leave'>;
   readonly serviceList?: NodeServiceList;
+  readonly proxy?: ProxyHost;
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
   readonly isManager?: () => boolean;
@@ -194,6 +197,10 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     this.#options.serviceList?.receive(change, isComplete);
   }
 
+  setProxy(config: ProxyConfig): void {
+    this.#options.proxy?.receive(config);
+  }
+
   isRestarting(): boolean {
     return this.#options.isRestarting?.() ?? false;
   }
@@ -239,6 +246,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       network: this.#options.network,
       node: () => node,
       socketPath: this.#options.socketPath,
+      proxy: task.spec?.https === TaskSpec_HttpsPart.PROXY ? this.#options.proxy : undefined,
       logger: this.#options.logger,
       admit,
       isAwaited: () => this.#options.serviceList?.isAwaited(task.serviceId) ?? false,

@@ -10,6 +10,7 @@ import {
 } from '../../runtime/container/index.ts';
 import type { Images } from '../../runtime/container/types.ts';
 import type { PinnedImages } from './pinned-images.ts';
+import { loadedProxyImage } from './proxy-host.ts';
 import type { PullSum } from './pull-progress.ts';
 import type { TaskPulls } from './task-pulls.ts';
 
@@ -51,6 +52,8 @@ export class ImageFetch {
       this.#sum = sum;
     };
     if (imagePin) return await pinned.provide(image, imagePin, signal, began);
+    const loaded = await loadedProxyImage(this.#options.images, image);
+    if (loaded !== undefined) return loaded;
     const isLocal = await this.#isLocal();
     if (isLocal && (isCurrent || /(^|@)sha256:[0-9a-f]{64}$/.test(image))) return undefined;
     const stored = decodeRegistryAuth(pullOptions?.registryAuth);

@@ -6,6 +6,7 @@ import {
   servesEarlyLabel,
 } from '../../base/containers/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { type PortConfig, PortConfig_PublishMode, type PortScope } from '../../base/swarmkit/gen/types_pb.js';
@@ -74,7 +75,9 @@ function placesOf(task: Task): NetworkPlace[] {
     if (!isOverlay(network)) return nodePlace(network, { aliases, ipv4Address: '', mac: '', options });
     const place = overlayPlace(attachment);
     if (!place) throw new Error(`task ${task.id} has no address on ${network.spec?.annotations?.name}`);
-    return [{ kind: 'overlay', ...place, aliases, options }];
+    // The user's own networks keep their interfaces' names.
+    const comesLast = skeinLabels.httpsNetwork.key in place.network.labels && { gatewayPriority: -1 };
+    return [{ kind: 'overlay', ...place, aliases, options, ...comesLast }];
   });
 }
 

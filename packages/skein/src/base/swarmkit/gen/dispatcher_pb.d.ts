@@ -651,6 +651,13 @@ export declare type AssignmentsMessage = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: docker.swarmkit.v1.ImageOrders images = 1002;
    */
   images?: ImageOrders | undefined;
+
+  /**
+   * Skein's own, for nodes with a task of the HTTPS proxy: before that task, and after each change.
+   *
+   * @generated from field: docker.swarmkit.v1.ProxyConfig proxy = 1003;
+   */
+  proxy?: ProxyConfig | undefined;
 };
 
 /**
@@ -678,6 +685,92 @@ export enum AssignmentsMessage_Type {
  * Describes the enum docker.swarmkit.v1.AssignmentsMessage.Type.
  */
 export declare const AssignmentsMessage_TypeSchema: GenEnum<AssignmentsMessage_Type>;
+
+/**
+ * Everything that the HTTPS proxy serves.
+ *
+ * @generated from message docker.swarmkit.v1.ProxyConfig
+ */
+export declare type ProxyConfig = Message<"docker.swarmkit.v1.ProxyConfig"> & {
+  /**
+   * A digest of the other fields.
+   *
+   * @generated from field: string version = 1;
+   */
+  version: string;
+
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.ProxyConfig.Route routes = 2;
+   */
+  routes: ProxyConfig_Route[];
+
+  /**
+   * Service ID to a part of a Caddyfile.
+   *
+   * @generated from field: map<string, string> snippets = 3;
+   */
+  snippets: { [key: string]: string };
+
+  /**
+   * Name to its chain and key, as PEM.
+   *
+   * @generated from field: map<string, string> certificates = 4;
+   */
+  certificates: { [key: string]: string };
+
+  /**
+   * Of the ACME account's key. It is a part of the answer to every challenge.
+   *
+   * @generated from field: string thumbprint = 5;
+   */
+  thumbprint: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ProxyConfig.
+ * Use `create(ProxyConfigSchema)` to create a new message.
+ */
+export declare const ProxyConfigSchema: GenMessage<ProxyConfig>;
+
+/**
+ * @generated from message docker.swarmkit.v1.ProxyConfig.Route
+ */
+export declare type ProxyConfig_Route = Message<"docker.swarmkit.v1.ProxyConfig.Route"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Empty for all paths.
+   *
+   * @generated from field: string path = 2;
+   */
+  path: string;
+
+  /**
+   * @generated from field: string service_id = 3;
+   */
+  serviceId: string;
+
+  /**
+   * The service's virtual IP. Empty while it has none.
+   *
+   * @generated from field: string address = 4;
+   */
+  address: string;
+
+  /**
+   * @generated from field: uint32 port = 5;
+   */
+  port: number;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ProxyConfig.Route.
+ * Use `create(ProxyConfig_RouteSchema)` to create a new message.
+ */
+export declare const ProxyConfig_RouteSchema: GenMessage<ProxyConfig_Route>;
 
 /**
  * The service list tells nodes what gossip cannot: which services exist without a task, and which tasks have ended with their host.

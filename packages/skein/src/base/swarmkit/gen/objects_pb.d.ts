@@ -9,7 +9,7 @@ import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2"
 import type { Message } from "@bufbuild/protobuf";
 import type { Annotations, BlacklistedCertificate, Certificate, Driver, EncryptionKey, GenericResource, IPAMOptions, JobStatus, ManagerStatus, NodeDescription, NodeRole, NodeStatus, PortConfig, RootCA, TaskState, TaskStatus, UpdateStatus, Version, VolumeAttachment } from "./types_pb.js";
 import type { Any, Timestamp } from "@bufbuild/protobuf/wkt";
-import type { ClusterSpec, ConfigSpec, EndpointSpec, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec, TaskSpec } from "./specs_pb.js";
+import type { ClusterSpec, ConfigSpec, ContainerSpec, EndpointSpec, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec, TaskSpec } from "./specs_pb.js";
 
 /**
  * Describes the file objects.proto.
@@ -910,6 +910,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   chosenVolumes: string[];
 
   /**
+   * Skein's own.
+   *
+   * @generated from field: docker.swarmkit.v1.HttpsSettings https = 1016;
+   */
+  https?: HttpsSettings | undefined;
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;
@@ -1031,6 +1038,13 @@ export declare type Grant = Message<"docker.swarmkit.v1.Grant"> & {
    * @generated from field: repeated string networks = 6;
    */
   networks: string[];
+
+  /**
+   * The names for the label skein.https. Each may begin with `*.`.
+   *
+   * @generated from field: repeated string domains = 7;
+   */
+  domains: string[];
 };
 
 /**
@@ -1038,6 +1052,173 @@ export declare type Grant = Message<"docker.swarmkit.v1.Grant"> & {
  * Use `create(GrantSchema)` to create a new message.
  */
 export declare const GrantSchema: GenMessage<Grant>;
+
+/**
+ * Skein's own. Empty values stand for the defaults.
+ *
+ * @generated from message docker.swarmkit.v1.HttpsSettings
+ */
+export declare type HttpsSettings = Message<"docker.swarmkit.v1.HttpsSettings"> & {
+  /**
+   * The address of the ACME directory.
+   *
+   * @generated from field: string authority = 1;
+   */
+  authority: string;
+
+  /**
+   * PEM: the root that has signed the certificate of that address, if the managers' hosts do not trust it.
+   *
+   * @generated from field: string authority_root = 2;
+   */
+  authorityRoot: string;
+
+  /**
+   * An email address.
+   *
+   * @generated from field: string contact = 3;
+   */
+  contact: string;
+
+  /**
+   * Only the proxy's image and its pin.
+   *
+   * @generated from field: docker.swarmkit.v1.ContainerSpec image = 4;
+   */
+  image?: ContainerSpec | undefined;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.HttpsSettings.
+ * Use `create(HttpsSettingsSchema)` to create a new message.
+ */
+export declare const HttpsSettingsSchema: GenMessage<HttpsSettings>;
+
+/**
+ * Skein's own: the data of the internal secret that the swarm keeps for a name in skein.https. Keys and chains are PEM.
+ *
+ * @generated from message docker.swarmkit.v1.NameRecord
+ */
+export declare type NameRecord = Message<"docker.swarmkit.v1.NameRecord"> & {
+  /**
+   * @generated from field: string key = 1;
+   */
+  key: string;
+
+  /**
+   * @generated from field: string chain = 2;
+   */
+  chain: string;
+
+  /**
+   * The directory from which the chain came.
+   *
+   * @generated from field: string authority = 3;
+   */
+  authority: string;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.NameRecord.Order order = 4;
+   */
+  order?: NameRecord_Order | undefined;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.NameRecord.Failure failure = 5;
+   */
+  failure?: NameRecord_Failure | undefined;
+
+  /**
+   * A user has asked for an order.
+   *
+   * @generated from field: bool is_requested = 6;
+   */
+  isRequested: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.NameRecord.
+ * Use `create(NameRecordSchema)` to create a new message.
+ */
+export declare const NameRecordSchema: GenMessage<NameRecord>;
+
+/**
+ * It is stored before the authority can issue anything, so the next leader can finish it.
+ *
+ * @generated from message docker.swarmkit.v1.NameRecord.Order
+ */
+export declare type NameRecord_Order = Message<"docker.swarmkit.v1.NameRecord.Order"> & {
+  /**
+   * @generated from field: string authority = 1;
+   */
+  authority: string;
+
+  /**
+   * @generated from field: string url = 2;
+   */
+  url: string;
+
+  /**
+   * @generated from field: string key = 3;
+   */
+  key: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.NameRecord.Order.
+ * Use `create(NameRecord_OrderSchema)` to create a new message.
+ */
+export declare const NameRecord_OrderSchema: GenMessage<NameRecord_Order>;
+
+/**
+ * Times are milliseconds since the epoch.
+ *
+ * @generated from message docker.swarmkit.v1.NameRecord.Failure
+ */
+export declare type NameRecord_Failure = Message<"docker.swarmkit.v1.NameRecord.Failure"> & {
+  /**
+   * @generated from field: string text = 1;
+   */
+  text: string;
+
+  /**
+   * @generated from field: double at_ms = 2;
+   */
+  atMs: number;
+
+  /**
+   * Since the last success.
+   *
+   * @generated from field: uint32 count = 3;
+   */
+  count: number;
+
+  /**
+   * The authority has asked for no order before this time.
+   *
+   * @generated from field: double retry_after_ms = 4;
+   */
+  retryAfterMs: number;
+
+  /**
+   * When the authority will have forgotten all failed validations of the name.
+   *
+   * @generated from field: double forgiven_at_ms = 5;
+   */
+  forgivenAtMs: number;
+
+  /**
+   * A digest of the settings. Other settings get an attempt at once.
+   *
+   * @generated from field: string settings = 6;
+   */
+  settings: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.NameRecord.Failure.
+ * Use `create(NameRecord_FailureSchema)` to create a new message.
+ */
+export declare const NameRecord_FailureSchema: GenMessage<NameRecord_Failure>;
 
 /**
  * Skein's own: what carries the traffic between nodes.

@@ -345,6 +345,13 @@ export declare type TaskSpec = Message<"docker.swarmkit.v1.TaskSpec"> & {
    * @generated from field: repeated docker.swarmkit.v1.ResourceReference resource_references = 11;
    */
   resourceReferences: ResourceReference[];
+
+  /**
+   * Skein's own, which swarmkit skips. Managers set it, and the API has no such field.
+   *
+   * @generated from field: docker.swarmkit.v1.TaskSpec.HttpsPart https = 1000;
+   */
+  https: TaskSpec_HttpsPart;
 };
 
 /**
@@ -352,6 +359,35 @@ export declare type TaskSpec = Message<"docker.swarmkit.v1.TaskSpec"> & {
  * Use `create(TaskSpecSchema)` to create a new message.
  */
 export declare const TaskSpecSchema: GenMessage<TaskSpec>;
+
+/**
+ * Skein's own: a task's part in HTTPS. Both parts are on the proxy's network.
+ *
+ * @generated from enum docker.swarmkit.v1.TaskSpec.HttpsPart
+ */
+export enum TaskSpec_HttpsPart {
+  /**
+   * @generated from enum value: NONE = 0;
+   */
+  NONE = 0,
+
+  /**
+   * The service has the label skein.https.
+   *
+   * @generated from enum value: BACKEND = 1;
+   */
+  BACKEND = 1,
+
+  /**
+   * @generated from enum value: PROXY = 2;
+   */
+  PROXY = 2,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.TaskSpec.HttpsPart.
+ */
+export declare const TaskSpec_HttpsPartSchema: GenEnum<TaskSpec_HttpsPart>;
 
 /**
  * @generated from message docker.swarmkit.v1.ContainerSpec

@@ -19,10 +19,11 @@ interface Row {
 
 const listing: Listing<Row> = {
   goType: 'grantContext',
-  table: ['Name', 'Role', 'Stacks', 'Networks', 'Key', 'KeptIn', 'Nodes'],
+  table: ['Name', 'Role', 'Stacks', 'Networks', 'Domains', 'Key', 'KeptIn', 'Nodes'],
   cells: { Role: '{{.Role}}{{if .Logs}},logs{{end}}' },
   quiet: 'Name',
   columns: {
+    Domains: { header: 'DOMAINS', value: ({ role }) => (role.Role === 'deploy' ? (role.Domains ?? []).join() : '') },
     KeptIn: { header: 'KEPT IN', value: ({ keptIn }) => keptIn },
     Key: { header: 'KEY', value: ({ key }) => key },
     Logs: { header: '', value: ({ role }) => role.Role === 'read' && role.Logs },

@@ -67,6 +67,8 @@ export async function grant(context: Context, role: AccessRequest, keyFile: stri
     throw new CommandError(
       `the managers have different releases, and ${earlier.map(nameOf).join(', ')} cannot check grants: run "${program} cluster upgrade" first`,
     );
+  if (!isKept && role.Role === 'deploy' && role.Domains)
+    throw new CommandError(`the managers' release does not know --domain: run "${program} cluster upgrade" first`);
   // A worker of an earlier release would keep admitting the name's former key or role.
   const files = await readKeyFiles(context, nodes, (node) => isManager(node) || !checksGrants(node));
   // The grant would lock the former key out, and let the new one in nowhere.

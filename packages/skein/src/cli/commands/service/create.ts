@@ -7,9 +7,9 @@ import type { Flags } from '../../command/flags.ts';
 import { givenFlags } from '../../command/given.ts';
 import { environmentOf } from '../environment.ts';
 import { createFlags } from './flags.ts';
+import { followService } from './https.ts';
 import { credentialHeaders } from './image.ts';
 import { resolveConfigs, resolveNetworks, resolveSecrets } from './lookup.ts';
-import { waitForService } from './progress.ts';
 import { applyScalars, unlessEmpty } from './scalars.ts';
 import { hostLine, parseGenericResource, parseMount, parsePorts, parsePreference, parseUlimit } from './syntax.ts';
 
@@ -26,7 +26,7 @@ export const create = command(
     for (const warning of [...warnings, ...(created.Warnings ?? [])]) context.err.write(`${warning}\n`);
     const id = created.ID ?? '';
     context.out.write(`${id}\n`);
-    if (!flags.on('detach')) await waitForService(context, id, flags.on('quiet'));
+    await followService(context, flags, id, spec);
   },
   { interspersed: false },
 );

@@ -27,10 +27,12 @@ export async function waitForService(
   service: string,
   quiet: boolean,
   observe?: Observer,
-): Promise<void> {
+): Promise<Service | undefined> {
   const board = new ProgressBoard(quiet ? undefined : context.out);
   try {
-    await new Watch(context, service, board).run(observe);
+    const watch = new Watch(context, service, board);
+    await watch.run(observe);
+    return watch.service;
   } catch (error) {
     if (!context.signal.aborted) throw error;
     context.err.write(
@@ -41,6 +43,8 @@ export async function waitForService(
 }
 
 class Watch {
+  /** As in the last poll. */
+  service: Service | undefined;
   readonly #context: Context;
   readonly #name: string;
   readonly #board: ProgressBoard;
@@ -63,6 +67,7 @@ class Watch {
   async run(observe?: Observer): Promise<void> {
     for (;;) {
       const service = await this.#context.client.get(`/services/${encodeURIComponent(this.#name)}`);
+      this.service = service;
       await observe?.(service, this.#board);
       const replaced = service.ScheduleStatus ? undefined : this.#later.check(service);
       if (replaced) throw new CommandError(replaced);

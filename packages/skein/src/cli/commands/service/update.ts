@@ -15,9 +15,9 @@ import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { environmentOf } from '../environment.ts';
 import { updateFlags } from './flags.ts';
+import { followService } from './https.ts';
 import { credentialHeaders } from './image.ts';
 import { networkId, resolveConfigs, resolveNetworks, resolveSecrets } from './lookup.ts';
-import { waitForService } from './progress.ts';
 import { applyScalars, partsOf, unlessEmpty } from './scalars.ts';
 import { hostLine, parseGenericResource, parseMount, parsePorts, parsePreference, parseUlimit } from './syntax.ts';
 
@@ -41,7 +41,7 @@ export const update = command(
     warnings.push(...(await write(spec, { query, headers })));
     for (const warning of warnings) context.err.write(`${warning}\n`);
     context.out.write(`${name}\n`);
-    if (!flags.on('detach')) await waitForService(context, name, flags.on('quiet'));
+    await followService(context, flags, name, spec);
   },
   { hasDefaults: false },
 );
@@ -64,7 +64,7 @@ export const rollback = command(
     const { spec, write } = await beginServiceUpdate(context.client, name);
     for (const warning of await write(spec, { query: { rollback: 'previous' } })) context.err.write(`${warning}\n`);
     context.out.write(`${name}\n`);
-    if (!flags.on('detach')) await waitForService(context, name, flags.on('quiet'));
+    await followService(context, flags, name, spec);
   },
 );
 

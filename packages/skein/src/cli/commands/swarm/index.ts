@@ -6,6 +6,7 @@ import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
 import { backup } from './backup.ts';
 import { certificateAuthority } from './ca.ts';
+import { httpsFlags, updateHttps } from './https.ts';
 import { printUnlockKey, unlock, unlockKey } from './lock.ts';
 import { networkFlags, updateNetwork } from './network.ts';
 import { readdress } from './readdress.ts';
@@ -144,12 +145,13 @@ const ownFlags = `
 const update = command(
   'update [OPTIONS]',
   'Update the swarm',
-  networkFlags + settingFlags + ownFlags,
+  networkFlags + httpsFlags + settingFlags + ownFlags,
   async (context, flags) => {
     const Default = flags.text('volumes');
     if (flags.changed('volumes') && !['wait', 'follow'].includes(Default))
       throw new CommandError(`invalid --volumes ${JSON.stringify(Default)}: use wait or follow`);
     await updateNetwork(context, flags);
+    await updateHttps(context, flags);
     if (Default) await context.client.send('/skein/volumes/default', { body: { Default } });
     if (flags.changed('remote-containers'))
       await context.client.send('/skein/swarm/remote-containers', { body: { Enabled: flags.on('remote-containers') } });

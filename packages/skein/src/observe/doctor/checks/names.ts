@@ -1,4 +1,5 @@
 /** Names that containers look up. */
+import { proxyName } from '../../../base/labels/index.ts';
 import type { ClusterFacts, ContainerFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
@@ -31,8 +32,7 @@ function separated(
 ): Finding[] {
   const findings = new Map<string, Finding>();
   for (const container of containers.filter(({ service }) => !view.skips(service, 'names'))) {
-    // Names do not resolve on the ingress network.
-    const endpoints = container.endpoints.filter(({ network }) => network !== 'ingress');
+    const endpoints = container.endpoints.filter(({ network }) => hasNames(network));
     const own = new Set(endpoints.map(({ networkId }) => networkId));
     const stack = cluster.services.find(({ id }) => id === container.serviceId)?.stack;
     for (const { name, count } of container.unknownNames.filter(({ isOver }) => !isOver)) {
@@ -44,7 +44,7 @@ function separated(
       const network = named
         .flatMap(({ networks }) => networks)
         .map((id) => cluster.networks.find((each) => each.id === id)?.name)
-        .find((each) => each !== undefined && each !== 'ingress');
+        .find((each) => each !== undefined && hasNames(each));
       const client = container.service || container.name;
       const subject = `${client} looks up "${name}", but they share no network`;
       findings.set(subject, {
@@ -76,3 +76,6 @@ function remedyOf({ service, name }: ContainerFacts, target: string, network: st
     ? `docker network connect ${network} ${name}`
     : `docker service update --network-add ${network} ${service}`;
 }
+
+/** Applications resolve no names on these networks, and cannot join them. */
+const hasNames = (network: string): boolean => network !== 'ingress' && network !== proxyName;

@@ -13,7 +13,7 @@ import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted, setStatus } from '../tasks.ts';
 import type { AddressBook } from './addresses.ts';
-import { findIngress, isOverlay, networkName } from './networks.ts';
+import { findIngress, isOverlay, networkName, proxyNetworksOf } from './networks.ts';
 import { isIngressPort } from './ports.ts';
 import { attachmentConfigs, isServiceAllocated } from './services.ts';
 
@@ -44,6 +44,7 @@ export function allocateTask(tx: WriteTransaction, stored: Task, now: number, bo
     if (!network) throw new RpcError('NotFound', `network ${config.target} not found`);
     wanted.push({ network, config });
   }
+  for (const network of proxyNetworksOf(tx, task.spec)) wanted.push({ network });
   const overlays = book();
   task.networks = overlays.allOrNothing(() =>
     wanted.map(({ network, config }) => attachmentOf(tx, network, config, overlays)),

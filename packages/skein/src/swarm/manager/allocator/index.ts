@@ -18,11 +18,13 @@ export {
   findIngress,
   isAddressOf,
   isOverlay,
+  isProxyNetwork,
   type NetworkAllocationOptions,
   networkName,
   predefinedLabel,
+  proxyNetworksOf,
 } from './networks.ts';
-export { checkAddressPools, defaultAddressPools, defaultSubnetSize, withFurtherPools } from './pools.ts';
+export { addressPools, checkAddressPools, defaultAddressPools, defaultSubnetSize, withFurtherPools } from './pools.ts';
 export { isIngressPort, publishesThroughIngress } from './ports.ts';
 export { Quarantine } from './quarantine.ts';
 export { attachmentConfigs, isServiceAllocated, virtualIpLabel, wantedVirtualIps } from './services.ts';

@@ -1,5 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { hasFeature, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { proxyName, skeinLabels } from '../../../base/labels/index.ts';
 import {
   contains,
   type Family,
@@ -12,6 +13,7 @@ import {
   type Subnet,
 } from '../../../base/network/subnet.ts';
 import type { Cluster, Network, NetworkAttachment } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   DriverSchema,
   type HostNetwork,
@@ -43,6 +45,8 @@ const lastVxlanId = 2 ** 24 - 1;
 const longestPrefix = { IPv4: 30, IPv6: 126 } as const;
 
 export interface NetworkAllocationOptions {
+  /** The prefix length of automatic subnets, in place of the swarm's. */
+  readonly subnetSize?: number | undefined;
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
   /** The network of the first manager's host, for the ingress network of a new swarm. */
   readonly firstHost?: Pick<HostNetwork, 'mtu' | 'wireguardMtu'> | undefined;
@@ -62,6 +66,18 @@ export function isOverlay(network: Network): boolean {
 
 export function findIngress(tx: ReadTransaction): Network | undefined {
   return tx.list('network').find((network) => network.spec?.ingress);
+}
+
+/** An earlier release may have given a user's network that name. */
+export const isProxyNetwork = ({ spec }: Network): boolean =>
+  spec?.annotations?.name === proxyName && skeinLabels.httpsNetwork.key in spec.annotations.labels;
+
+/** @returns the network of the HTTPS proxy, if tasks with this spec belong on it. @throws RpcError if it is missing. */
+export function proxyNetworksOf(tx: ReadTransaction, spec: TaskSpec | undefined): Network[] {
+  if (!spec?.https) return [];
+  const network = tx.findByName('network', proxyName);
+  if (network && isProxyNetwork(network)) return [network];
+  throw new RpcError('FailedPrecondition', `the network ${proxyName} of the HTTPS proxy is missing`);
 }
 
 /** @returns whether an address belongs to one of a network's subnets. */
@@ -259,7 +275,8 @@ function automaticSubnet(
   holdings: readonly Holding[],
   options: NetworkAllocationOptions,
 ): IPAMConfig {
-  const cluster = tx.list('cluster')[0];
+  const [stored] = tx.list('cluster');
+  const cluster = stored && { ...stored, subnetSize: options.subnetSize ?? stored.subnetSize };
   const held = [...holdings.flatMap((holding) => holding.subnets), ...allocatedSubnets(network)];
   const hosts = hostSubnets(tx, options.localRoutes?.() ?? []);
   for (const kinds of avoidedKinds) {

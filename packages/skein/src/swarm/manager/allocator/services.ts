@@ -19,7 +19,7 @@ import type { NetworkAttachmentConfig } from '../../../base/swarmkit/gen/types_p
 import { separatePorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import type { AddressBook } from './addresses.ts';
-import { findIngress, isAddressOf, isOverlay, networkName } from './networks.ts';
+import { findIngress, isAddressOf, isOverlay, networkName, proxyNetworksOf } from './networks.ts';
 import { allocatePorts, publishesThroughIngress } from './ports.ts';
 
 /**
@@ -56,7 +56,7 @@ function overlaysOf(tx: ReadTransaction, service: Service): Network[] {
     if (!network) throw new RpcError('NotFound', `network ${target} not found`);
     if (isOverlay(network) && !networks.some(({ id }) => id === network.id)) networks.push(network);
   }
-  return networks;
+  return [...networks, ...proxyNetworksOf(tx, service.spec?.task)];
 }
 
 /**

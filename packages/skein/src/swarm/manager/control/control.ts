@@ -3,6 +3,7 @@ import { clusterControl } from './cluster.ts';
 import { configControl } from './configs.ts';
 import { drainControl } from './drains.ts';
 import { grantControl } from './grants.ts';
+import { httpsControl } from './https.ts';
 import { find } from './lookup.ts';
 import { networkLabelControl } from './network-labels.ts';
 import { networkControl } from './networks.ts';
@@ -21,6 +22,7 @@ export function createControl(options: ControlOptions): Control {
     store: options.store,
     ...clusterControl(options),
     ...grantControl(options),
+    ...httpsControl(options),
     ...nodeControl(options),
     ...networkControl(options),
     ...networkLabelControl(options),

@@ -1,7 +1,8 @@
-/** Checks and applies a service's labels for publishing and balancing. */
+/** Checks and applies a service's labels for publishing, balancing and HTTPS. */
 import { rpcInvalid } from '../../../base/index.ts';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { allPorts, readScopes, separatePorts, serviceLabelProblems } from '../../spec/index.ts';
+import { applyHttpsLabels } from './https-labels.ts';
 
 /**
  * Gives the spec's ports the scopes of their labels.
@@ -12,6 +13,7 @@ export function applyLabels(spec: ServiceSpec, stored: ServiceSpec | undefined):
   const known = new Set(stored && serviceLabelProblems(stored));
   const problem = serviceLabelProblems(spec).find((each) => !known.has(each));
   if (problem !== undefined) throw rpcInvalid(problem);
+  applyHttpsLabels(spec, stored);
   if (spec.endpoint === undefined) return;
   const { ports } = readScopes(spec.annotations?.labels ?? {}, allPorts(spec.endpoint));
   Object.assign(spec.endpoint, separatePorts(ports));

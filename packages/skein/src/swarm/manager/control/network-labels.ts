@@ -3,7 +3,7 @@ import { printable, rpcInvalid } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
 import { type Network, NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { networkLabelProblems } from '../../spec/index.ts';
-import { isOverlay, networkName, predefinedLabel } from '../allocator/index.ts';
+import { isOverlay, isProxyNetwork, networkName, predefinedLabel } from '../allocator/index.ts';
 import { enforcesFrom } from '../policy.ts';
 import type { Control } from '../types.ts';
 import { get } from './lookup.ts';
@@ -11,7 +11,7 @@ import type { ControlOptions } from './options.ts';
 import { checkMembers, checkNetworkPolicy } from './policy.ts';
 
 /** Nodes read these once, when they build the network. */
-const fixedLabels = [skeinLabels.broadcast.key, predefinedLabel];
+const fixedLabels = [skeinLabels.broadcast.key, skeinLabels.httpsNetwork.key, predefinedLabel];
 
 export function networkLabelControl({ store }: ControlOptions): Pick<Control, 'relabelNetwork'> {
   return {
@@ -33,6 +33,8 @@ function relabelled(stored: Network, add: Readonly<Record<string, string>>, remo
   const invalid = (text: string) => rpcInvalid(`network ${networkName(stored)}: ${text}`);
   if (annotations === undefined || !isOverlay(stored))
     throw invalid('only the labels of overlay networks can change: create the network again');
+  if (isProxyNetwork(stored))
+    throw invalid('its labels keep the applications behind the HTTPS proxy apart, and cannot change');
   const before = annotations.labels;
   const absent = remove.find((key) => !Object.hasOwn(before, key));
   if (absent !== undefined)

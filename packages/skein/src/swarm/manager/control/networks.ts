@@ -1,5 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
+import { proxyName, skeinLabels } from '../../../base/labels/index.ts';
 import { type Network, NetworkSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { IPAMConfig } from '../../../base/swarmkit/gen/types_pb.js';
@@ -12,6 +13,7 @@ import {
   defaultIpamDriver,
   findIngress,
   growNetwork,
+  isProxyNetwork,
   networkName,
   parseAddress,
   parseSubnet,
@@ -68,6 +70,9 @@ function checkNetworkSpec(tx: ReadTransaction, spec: NetworkSpec): void {
   const name = checkName(spec.annotations);
   if (reservedNames.has(name))
     throw new SkeinError('PermissionDenied', `${name} is a pre-defined network and cannot be created`);
+  if (name === proxyName) throw rpcInvalid(`the name ${name} is reserved for the HTTPS proxy: choose another one`);
+  if (spec.annotations?.labels[skeinLabels.httpsNetwork.key] !== undefined)
+    throw rpcInvalid(`only the network of the HTTPS proxy has the label ${skeinLabels.httpsNetwork.key}: remove it`);
   if (spec.annotations?.labels[predefinedLabel] !== undefined)
     throw new RpcError(
       'PermissionDenied',
@@ -144,7 +149,8 @@ function checkRemoval(tx: ReadTransaction, network: Network): void {
         'FailedPrecondition',
         `ingress network cannot be removed because service ${service.id} depends on it`,
       );
-    if (attachmentConfigs(service.spec).some(({ target }) => target === id))
+    const isOnProxyNetwork = service.spec?.task?.https && isProxyNetwork(network);
+    if (isOnProxyNetwork || attachmentConfigs(service.spec).some(({ target }) => target === id))
       throw new RpcError('FailedPrecondition', `network ${id} is in use by service ${service.id}`);
   }
   // Tasks of a removed service will go soon. Clients remove its networks right after it.

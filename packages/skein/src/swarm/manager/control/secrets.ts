@@ -1,7 +1,8 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
 import { type Secret, SecretSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type SecretSpec, SecretSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
 import type { Control } from '../types.ts';
 import { find, get, startFrom } from './lookup.ts';
 import { checkFileName } from './names.ts';
@@ -24,7 +25,12 @@ export function secretControl({ store }: ControlOptions): SecretControl {
         tx.create('secret', secret);
         return withoutData(secret);
       }),
-    findSecret: (reference) => withoutData(store.view((tx) => find(tx, 'secret', reference))),
+    findSecret: (reference) =>
+      store.view((tx) => {
+        const secret = visibleSecret(tx, find(tx, 'secret', reference).id);
+        if (secret === undefined) throw new SkeinError('NotFound', `secret ${reference} not found`);
+        return withoutData(secret);
+      }),
     updateSecret: (id, version, spec) =>
       store.update((tx) => {
         const secret = clone(SecretSchema, get(tx, 'secret', id));
@@ -39,6 +45,12 @@ export function secretControl({ store }: ControlOptions): SecretControl {
         tx.delete('secret', id);
       }),
   };
+}
+
+/** Internal secrets belong to the swarm itself. */
+export function visibleSecret(tx: ReadTransaction, id: string): Secret | undefined {
+  const secret = tx.get('secret', id);
+  return secret?.internal ? undefined : secret;
 }
 
 function withoutData(secret: Secret): Secret {

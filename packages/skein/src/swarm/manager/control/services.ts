@@ -10,7 +10,7 @@ import {
   VersionSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
-import type { ReadTransaction } from '../../store/index.ts';
+import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import {
   attachmentConfigs,
   findIngress,
@@ -22,20 +22,32 @@ import {
 } from '../allocator/index.ts';
 import { keepStoredForm } from '../comparable-spec.ts';
 import { planJob } from '../cron/index.ts';
+import { isBackend, isProxy, reconcileProxy } from '../https/index.ts';
 import { isJob, isOutdated, isServing } from '../tasks.ts';
 import type { Control } from '../types.ts';
+import { checkHttps, checkNewProxy, refuseRemovalOfProxy } from './https-labels.ts';
 import { applyLabels } from './labels.ts';
 import { find, get, startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 import { checkServicePolicy } from './policy.ts';
+import { visibleSecret } from './secrets.ts';
 import { checkServiceSpec } from './service-spec.ts';
 
 type ServiceControl = Pick<Control, 'createService' | 'findService' | 'updateService' | 'removeService'>;
 
-export function serviceControl({ store, now = Date.now }: ControlOptions): ServiceControl {
+export function serviceControl({ store, localRoutes, quarantine, now = Date.now }: ControlOptions): ServiceControl {
+  /** The proxy comes and goes in the same transaction, so its ports are never in doubt. */
+  const write = <Result>(change: (tx: WriteTransaction) => Result): Result =>
+    store.update((tx) => {
+      const backends = () => tx.list('service').filter(isBackend).length;
+      const before = backends();
+      const result = change(tx);
+      if (backends() !== before) reconcileProxy(tx, { localRoutes, quarantine }, checkNewProxy);
+      return result;
+    });
   return {
     createService: (spec) =>
-      store.update((tx) => {
+      write((tx) => {
         const service = create(ServiceSchema, { id: newObjectId(), spec: accept(tx, spec), specVersion: {} });
         if (isJob(service)) planJob(tx, service, now());
         checkAgainstOthers(tx, service);
@@ -44,7 +56,7 @@ export function serviceControl({ store, now = Date.now }: ControlOptions): Servi
       }),
     findService: (reference) => store.view((tx) => find(tx, 'service', reference)),
     updateService: (id, version, spec, { rollback }) =>
-      store.update((tx) => {
+      write((tx) => {
         const service = clone(ServiceSchema, get(tx, 'service', id));
         startFrom(service, version);
         service.displacedTasks = [];
@@ -57,8 +69,8 @@ export function serviceControl({ store, now = Date.now }: ControlOptions): Servi
         return service;
       }),
     removeService: (id) =>
-      store.update((tx) => {
-        get(tx, 'service', id);
+      write((tx) => {
+        if (isProxy(get(tx, 'service', id))) refuseRemovalOfProxy(tx);
         tx.delete('service', id);
       }),
   };
@@ -102,7 +114,7 @@ export function checkHostNetwork(spec: ServiceSpec, names: ReadonlySet<string | 
 }
 
 /** Makes the current spec the previous one. A running update starts over. */
-function replaceSpec(tx: ReadTransaction, service: Service, spec: ServiceSpec, version: bigint): void {
+export function replaceSpec(tx: ReadTransaction, service: Service, spec: ServiceSpec, version: bigint): void {
   if (service.spec?.mode.case !== spec.mode.case)
     throw new RpcError('Unimplemented', 'service mode change is not allowed');
   if (service.spec?.annotations?.name !== spec.annotations?.name)
@@ -142,6 +154,7 @@ function rollBack(service: Service, now: number): void {
 function checkAgainstOthers(tx: ReadTransaction, service: Service, before?: Service): void {
   const noEndpoint = create(EndpointSpecSchema);
   const endpoint = service.spec?.endpoint ?? noEndpoint;
+  checkHttps(tx, service, before);
   if (!before || !equals(EndpointSpecSchema, endpoint, before.spec?.endpoint ?? noEndpoint))
     checkPorts(service, tx.list('service'));
   checkReferencedObjects(tx, service);
@@ -169,7 +182,8 @@ export function checkPorts(service: Service, others: readonly Service[]): void {
   const keyOf = ({ protocol, publishedPort }: PortConfig) => `${protocol}/${publishedPort}`;
   const byKey = new Map(wanted.map((port) => [keyOf(port), port]));
   for (const other of others) {
-    if (other.id === service.id) continue;
+    // `checkClaims` knows whether the proxy keeps its ports.
+    if (other.id === service.id || isProxy(other)) continue;
     for (const held of [...allPorts(other.spec?.endpoint), ...allPorts(other.endpoint)]) {
       const clash = byKey.get(keyOf(held));
       if (clash && (isIngressPort(clash) || isIngressPort(held)))
@@ -189,7 +203,7 @@ function checkReferencedObjects(tx: ReadTransaction, service: Service): void {
   refuseMissing(
     'secret',
     secrets.flatMap(({ secretId, secretName }) =>
-      tx.get('secret', secretId)?.spec?.annotations?.name === secretName ? [] : [secretName],
+      visibleSecret(tx, secretId)?.spec?.annotations?.name === secretName ? [] : [secretName],
     ),
   );
   refuseMissing(

@@ -10,6 +10,7 @@ import {
   type AssignmentsRequest,
   type Dispatcher as DispatcherService,
   type HeartbeatRequest,
+  type ProxyConfig,
   type SessionMessage,
   SessionMessageSchema,
   type SessionRequest,
@@ -21,6 +22,7 @@ import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { type DataPathChanger, dataPathSettings } from '../data-path/index.ts';
 import { runsSkein } from '../group/requirements.ts';
+import { ProxyFeed } from '../https/index.ts';
 import type { ImageOrders } from '../image-orders.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { checkDescription, checkedStatus, checkedUnfitness } from '../reported.ts';
@@ -81,6 +83,7 @@ export class Dispatcher {
   readonly #clones: Clones;
   readonly #batch: StatusBatch;
   readonly #policy: PolicyFeed;
+  readonly #proxy: ProxyFeed;
   readonly #endedTasks: EndedTasks;
   readonly #services: ServiceListFeed;
   readonly #sessionCalls = new LatestCalls();
@@ -100,6 +103,7 @@ export class Dispatcher {
     this.#statuses = new NodeStatuses(store, clock, logger, options.witness !== undefined, isOverloaded);
     this.#batch = new StatusBatch({ store, clock, logger, managerId: nodeId });
     this.#policy = new PolicyFeed(store);
+    this.#proxy = new ProxyFeed(store);
     this.#sessions = new SessionTable({
       clock,
       isOverloaded,
@@ -129,7 +133,7 @@ export class Dispatcher {
 
   /** Wakes the streams that a commit concerns. */
   #notice(events: readonly StoreEvent[]): void {
-    if ([this.#policy.notice(events), this.#services.notice(events)].includes(true))
+    if ([this.#policy, this.#services, this.#proxy].map((feed) => feed.notice(events)).includes(true))
       for (const { wakeup } of this.#assignmentStreams.all()) wakeup.notify();
     if (events.some(concernsAllSessions)) for (const wakeup of this.#sessionStreams.all()) wakeup.notify();
     for (const event of events) {
@@ -294,6 +298,12 @@ export class Dispatcher {
       hasNewOrders = false;
       return { orders: orders?.of(nodeId) ?? [] };
     };
+    let sentProxy: ProxyConfig | undefined;
+    const takeProxy = () => {
+      const before = sentProxy;
+      sentProxy = this.#proxy.of(nodeId);
+      return sentProxy === before ? undefined : sentProxy;
+    };
     try {
       store.view((transaction) => {
         for (const task of transaction.tasksByNode(nodeId)) assigned.update(task, transaction);
@@ -312,6 +322,7 @@ export class Dispatcher {
         policy: sentPolicy,
         services: wantsServices ? changeOf(sentServices) : undefined,
         images: takeOrders(),
+        proxy: takeProxy(),
       });
       while (await wakeup.next(ended)) {
         await delay(clock, Math.max(0, sentAt + assignmentBatchMs - clock.elapsed()), ended);
@@ -320,7 +331,8 @@ export class Dispatcher {
         const { current } = this.#services;
         const services = wantsServices && current !== sentServices ? changeOf(current, sentServices) : undefined;
         const images = hasNewOrders ? takeOrders() : undefined;
-        if (changes.length === 0 && !policy && !services && !images) continue;
+        const proxy = takeProxy();
+        if (changes.length === 0 && !(policy ?? services ?? images ?? proxy)) continue;
         sentServices = current;
         if (changes.some(assignsAttachment) && this.#isDockerd(nodeId)) await delay(clock, attachmentDelayMs, ended);
         sentPolicy = policy ?? sentPolicy;
@@ -334,6 +346,7 @@ export class Dispatcher {
           policy,
           services,
           images,
+          proxy,
         });
       }
     } catch (error) {

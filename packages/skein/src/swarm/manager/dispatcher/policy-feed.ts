@@ -9,6 +9,7 @@ import {
 import type { Network, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
+import { isProxyNetwork } from '../allocator/index.ts';
 import { canBeGuarded, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
 import { isAlive, isOnNode } from '../tasks.ts';
 
@@ -119,7 +120,9 @@ function mayRun(tx: ReadTransaction, task: Task): boolean {
 }
 
 function networksOf(task: Task): string[] {
-  return task.networks.flatMap(({ network }) => (network && canBeGuarded(network) ? [network.id] : []));
+  return task.networks.flatMap(({ network }) =>
+    network && canBeGuarded(network) && !isProxyNetwork(network) ? [network.id] : [],
+  );
 }
 
 const addressOf = (node: Node | undefined): string => node?.status?.addr ?? '';

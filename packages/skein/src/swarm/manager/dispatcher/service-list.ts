@@ -82,7 +82,7 @@ function concernedBy(tx: ReadTransaction, { table, object, previous }: StoreEven
 /** @returns undefined for a service that behaves as with Docker. */
 function listed(tx: ReadTransaction, service: Service): ListedService | undefined {
   const wanted = parseWait(labelsOf(service)[skeinLabels.wait.key] ?? '');
-  if (!wanted && !hasDefault(tx, 'wait')) return undefined;
+  if (!wanted && !hasDefault(tx, 'wait') && !service.spec?.task?.https) return undefined;
   const waitMs = isJob(service) ? 0 : (wanted ?? defaultWaitMs);
   const virtualIps = Map.groupBy(service.endpoint?.virtualIps ?? [], ({ networkId }) => networkId);
   const networks = [...virtualIps].map(([id, own]) => {

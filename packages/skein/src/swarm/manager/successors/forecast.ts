@@ -1,5 +1,6 @@
 /** Tells where a task's successor will fit once the task has stopped. */
 import { create } from '@bufbuild/protobuf';
+import { proxyName } from '../../../base/labels/index.ts';
 import {
   type Network,
   NetworkAttachmentSchema,
@@ -44,6 +45,7 @@ export function successorOf({ tx, service, old, now }: Omit<Question, 'book' | '
   const networks = [
     ...(publishesThroughIngress(service) ? [findIngress(tx)] : []),
     ...attachmentConfigs(service.spec).map(({ target }) => tx.get('network', target)),
+    ...(service.spec?.task?.https ? [tx.findByName('network', proxyName)] : []),
   ].flatMap((network) => (network ? create(NetworkAttachmentSchema, { network }) : []));
   return { ...task, endpoint: service.endpoint, networks };
 }

@@ -1,0 +1,99 @@
+/** Waits until the names of deployed services work. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CommandError } from '../command-error.ts';
+import type { EngineClient, HttpsRoute, HttpsStatus, ServiceSpec } from '../engine-api/index.ts';
+import { skeinLabels } from '../labels/index.ts';
+import { EngineError } from './errors.ts';
+import { httpsProgress, urlOf } from './https-progress.ts';
+
+const pollMs = 500;
+/** A wait is mentioned after this time. */
+const noticeMs = 3_000;
+/** A failure of this age is from before the deployment, and the user may have removed its cause. */
+const staleFailureMs = 45_000;
+/** Managers answer again after an election. */
+const leaderMs = 30_000;
+
+export interface HttpsWatch {
+  readonly client: EngineClient;
+  readonly signal: AbortSignal;
+  readonly say: (line: string) => void;
+  readonly warn: (line: string) => void;
+  /** Replaces the limit of each wait. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export async function readHttps(client: EngineClient): Promise<HttpsStatus> {
+  try {
+    return await client.get('/skein/https');
+  } catch (cause) {
+    if (!(cause instanceof EngineError) || cause.status !== 404) throw cause;
+    const message = `this daemon ignores the label ${skeinLabels.https.key}: run this version of Skein on all managers, and use its own socket`;
+    throw new CommandError(message, 1, { cause });
+  }
+}
+
+/** @returns the status, also if the leader changes meanwhile. */
+export async function readPatiently(client: EngineClient, signal: AbortSignal): Promise<HttpsStatus> {
+  for (const end = performance.now() + leaderMs; ; await sleep(pollMs, undefined, { signal })) {
+    try {
+      return await readHttps(client);
+    } catch (error) {
+      if (!(error instanceof EngineError && error.status >= 500) || performance.now() > end) throw error;
+    }
+  }
+}
+
+const namesOf = (specs: readonly (ServiceSpec | null | undefined)[]): Set<string> =>
+  new Set(specs.flatMap((spec) => (spec?.Labels?.[skeinLabels.https.key] === undefined ? [] : (spec.Name ?? ''))));
+
+/** For a command that does not wait. */
+export async function mentionHttps({ client, warn }: HttpsWatch, specs: readonly ServiceSpec[]): Promise<void> {
+  const names = namesOf(specs);
+  if (names.size === 0) return;
+  const urls = (await readHttps(client)).Routes.filter(({ Service }) => names.has(Service)).map(urlOf);
+  warn(`"skein https ls" shows when these addresses have their certificates: ${urls.join(', ')}`);
+}
+
+/** Prints the address of each route of these services. @throws CommandError that says why one does not work. */
+export async function awaitHttps(watch: HttpsWatch, specs: readonly (ServiceSpec | null | undefined)[]): Promise<void> {
+  const { client, signal, say, warn, timeoutMs } = watch;
+  const names = namesOf(specs);
+  if (names.size === 0) return;
+  const ownIn = ({ Routes }: HttpsStatus) => Routes.filter(({ Service }) => names.has(Service));
+  const first = await readPatiently(client, signal);
+  await retryStale(watch, ownIn(first), Date.parse(first.Time));
+  const mentioned = new Set<string>();
+  for (const begin = performance.now(); ; await sleep(pollMs, undefined, { signal })) {
+    const status = await readPatiently(client, signal);
+    const { errors, waits, warnings } = httpsProgress(status, ownIn(status));
+    const waitedMs = performance.now() - begin;
+    const failures = [
+      ...errors,
+      ...waits.flatMap(({ text, limitMs }) => (waitedMs > (timeoutMs ?? limitMs) ? text : [])),
+    ];
+    if (failures.length > 0)
+      throw new CommandError(['the services are deployed, but HTTPS does not work yet:', ...failures].join('\n  '));
+    if (waits.length === 0) {
+      for (const warning of warnings) warn(`WARNING: ${warning}`);
+      for (const route of ownIn(status)) say(`Serving ${route.Service} at ${urlOf(route)}`);
+      return;
+    }
+    for (const { text } of waitedMs > noticeMs ? waits : []) {
+      if (!mentioned.has(text)) say(`Waiting: ${text}`);
+      mentioned.add(text);
+    }
+  }
+}
+
+async function retryStale({ client, warn }: HttpsWatch, routes: readonly HttpsRoute[], now: number): Promise<void> {
+  const stale = routes.filter(
+    ({ Certificate: { State, IsOrdering, Failed } }) =>
+      State !== 'valid' && !IsOrdering && now - Date.parse(Failed) > staleFailureMs,
+  );
+  for (const Name of new Set(stale.map((route) => route.Name)))
+    await client.send('/skein/https/renew', { body: { Name } }).catch((error: unknown) => {
+      if (!(error instanceof EngineError)) throw error;
+      warn(`WARNING: ${error.message}`);
+    });
+}

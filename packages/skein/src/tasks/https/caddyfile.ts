@@ -1,0 +1,82 @@
+/** Writes the proxy's configuration. Pure. docs/adr/0034-https.md has the reasons for its settings. */
+import { proxyHeader } from '../../base/labels/index.ts';
+import type { ProxyConfig_Route } from '../../base/swarmkit/gen/dispatcher_pb.js';
+
+type Route = Omit<ProxyConfig_Route, '$typeName'>;
+
+/** Where the proxy's container has the node's files. */
+export const mountPoint = '/run/skein-https';
+/** Only the proxy itself connects to it. */
+const certificatePort = 2020;
+
+export const certificateFile = (name: string): string => `certificates/${name.replace('*', '_')}`;
+
+/** Service ID → the file of its snippet, or undefined if Caddy refuses that. */
+export type SnippetFiles = ReadonlyMap<string, string | undefined>;
+
+const block = (head: string, lines: readonly string[]): string[] => [
+  `${head} {`.trim(),
+  ...lines.map((line) => `\t${line}`),
+  '}',
+];
+
+export function caddyfile(
+  { routes, thumbprint }: { readonly routes: readonly Route[]; readonly thumbprint: string },
+  snippets: SnippetFiles,
+): string {
+  const names = Map.groupBy(routes, ({ name }) => name);
+  // The answer depends only on the token and the account, so no order has to tell the nodes anything.
+  const challenge = [
+    String.raw`@challenge path_regexp token ^/\.well-known/acme-challenge/([\w-]+)$`,
+    `header @challenge ${proxyHeader} "${thumbprint}"`,
+    `respond @challenge "{re.token.1}.${thumbprint}"`,
+  ];
+  const lines = [
+    ...block('', ['auto_https off', 'persist_config off', ...block('servers', ['protocols h1 h2'])]),
+    ...block(`http://:${certificatePort}`, [
+      'bind 127.0.0.1',
+      ...block('handle /certificates/*', [`root * ${mountPoint}`, 'file_server']),
+    ]),
+    ...block('http://', block('route', [...challenge, 'redir https://{host}{uri} 308'])),
+    ...[...names].flatMap(([name, own]) =>
+      block(`https://${name}`, [
+        // Caddy asks at each handshake, so a renewal needs no reload.
+        ...block('tls', [`get_certificate http http://127.0.0.1:${certificatePort}/${certificateFile(name)}`]),
+        ...block('route', [...challenge, ...handlers(own, snippets)]),
+      ]),
+    ),
+  ];
+  return `${lines.join('\n')}\n`;
+}
+
+function handlers(routes: readonly Route[], snippets: SnippetFiles): string[] {
+  const longestFirst = routes.toSorted((a, b) => b.path.length - a.path.length);
+  const own = longestFirst.flatMap((route, index) =>
+    route.path === ''
+      ? block('handle', handler(route, snippets))
+      : [
+          `@route${index} path ${route.path} ${route.path}/*`,
+          ...block(`handle @route${index}`, handler(route, snippets)),
+        ],
+  );
+  return routes.some(({ path }) => path === '') ? own : [...own, ...block('handle', ['respond 404'])];
+}
+
+function handler({ serviceId, address, port }: Route, snippets: SnippetFiles): string[] {
+  const snippet = snippets.get(serviceId);
+  // A snippet may ask for a password, so its route is never served without it.
+  if (address === '' || (snippets.has(serviceId) && snippet === undefined)) return ['respond 503'];
+  return [
+    ...(snippet ? [`import ${mountPoint}/${snippet}`] : []),
+    ...block(`reverse_proxy ${address}:${port}`, [
+      // Applications that read this header would believe a client's own.
+      'header_up X-Real-IP {client_ip}',
+      // A reload leaves WebSockets open.
+      'stream_close_delay 365d',
+      // A connection to a task on a dead host is aborted, and the next one gets another task.
+      'lb_retries 3',
+      // A kept connection would lead to its task even while that stops.
+      ...block('transport http', ['keepalive off', 'dial_timeout 30s']),
+    ]),
+  ];
+}
