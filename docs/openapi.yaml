@@ -329,6 +329,71 @@ paths:
                 $ref: "#/components/schemas/NetworkLabels"
         default:
           $ref: "#/components/responses/Failure"
+  /skein/https:
+    get:
+      operationId: getHttps
+      summary: Lists the names of the label `skein.https` with their certificates, and the state of each node's proxy
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HttpsStatus"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/https/settings:
+    post:
+      operationId: configureHttps
+      summary: Changes the swarm's settings for HTTPS
+      description: A setting that is left out stays. An empty one gets its default.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Authority:
+                  type: string
+                  maxLength: 2000
+                AuthorityRoot:
+                  type: string
+                  maxLength: 32768
+                Contact:
+                  type: string
+                  maxLength: 254
+                Image:
+                  type: string
+                  maxLength: 1000
+              additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/https/renew:
+    post:
+      operationId: renewCertificate
+      summary: Has the leader order a name's certificate now
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Name:
+                  type: string
+                  maxLength: 1000
+              required:
+                - Name
+              additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/policy:
     get:
       operationId: getPolicyStatus
@@ -836,6 +901,12 @@ paths:
                       items:
                         type: string
                         pattern: ^\w[\w.@-]{0,127}$
+                    Domains:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
                   required:
                     - Role
                     - Name
@@ -936,6 +1007,12 @@ paths:
                       items:
                         type: string
                         pattern: ^\w[\w.@-]{0,127}$
+                    Domains:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
                     Key:
                       type: string
                       pattern: ^SHA256:[A-Za-z0-9+/]{43}$
@@ -2752,6 +2829,7 @@ components:
               - balancing
               - control
               - host
+              - https
               - leftovers
               - listener
               - members
@@ -2923,6 +3001,7 @@ components:
             - balancing
             - control
             - host
+            - https
             - leftovers
             - listener
             - members
@@ -2965,6 +3044,7 @@ components:
               - balancing
               - control
               - host
+              - https
               - leftovers
               - listener
               - members
@@ -3243,6 +3323,11 @@ components:
           items:
             type: string
         Networks:
+          type: array
+          items:
+            type: string
+        Domains:
+          description: For the label skein.https. Absent if there are none.
           type: array
           items:
             type: string
@@ -3890,6 +3975,178 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/DiskUsage"
+    HttpsCertificate:
+      description: Times are ISO 8601, or empty if there is none.
+      type: object
+      required:
+        - Source
+        - State
+        - Issuer
+        - Expires
+        - IsOrdering
+        - NextOrder
+        - Error
+        - Failed
+      properties:
+        Source:
+          description: "`secret`: the service brings its own."
+          type: string
+          enum:
+            - authority
+            - secret
+        State:
+          type: string
+          enum:
+            - expired
+            - missing
+            - valid
+        Issuer:
+          type: string
+        Expires:
+          type: string
+        IsOrdering:
+          description: An order is under way, or begins as soon as a proxy runs.
+          type: boolean
+        NextOrder:
+          description: The next renewal, or the next attempt after a failure.
+          type: string
+        Error:
+          description: Why the last order has failed.
+          type: string
+        Failed:
+          type: string
+    HttpsFacts:
+      type: object
+      required:
+        - status
+        - names
+      properties:
+        status:
+          type: object
+          required:
+            - Time
+            - Routes
+            - Nodes
+          properties:
+            Time:
+              description: The manager's clock.
+              type: string
+            Routes:
+              type: array
+              items:
+                $ref: "#/components/schemas/HttpsRoute"
+            Nodes:
+              type: array
+              items:
+                $ref: "#/components/schemas/HttpsNode"
+        names:
+          type: array
+          items:
+            $ref: "#/components/schemas/PublicNameFacts"
+    HttpsNode:
+      type: object
+      required:
+        - Node
+        - State
+        - Problem
+        - TakenPorts
+      properties:
+        Node:
+          type: string
+        State:
+          description: "`none`: no proxy belongs on the node. `outdated`: its proxy lacks the latest change. `unknown`: it did not answer."
+          type: string
+          enum:
+            - current
+            - failed
+            - none
+            - outdated
+            - starting
+            - unknown
+        Problem:
+          description: Why the proxy is not current.
+          type: string
+        TakenPorts:
+          description: A sentence for each port of the proxy that another program has.
+          type: array
+          items:
+            type: string
+    HttpsRoute:
+      type: object
+      required:
+        - Name
+        - Path
+        - Port
+        - Service
+        - ServiceID
+        - Stack
+        - Certificate
+        - Problem
+      properties:
+        Name:
+          type: string
+        Path:
+          description: Empty for all paths.
+          type: string
+        Port:
+          type: number
+        Service:
+          type: string
+        ServiceID:
+          type: string
+        Stack:
+          type: string
+        Certificate:
+          $ref: "#/components/schemas/HttpsCertificate"
+        Problem:
+          description: Why the proxies do not serve it, with the remedy.
+          type: string
+        Listening:
+          description: "Set if tasks run, but none listens on the port: the addresses on which they listen instead."
+          type: array
+          items:
+            type: string
+    HttpsSettings:
+      description: Empty values of a request restore the defaults.
+      type: object
+      required:
+        - Authority
+        - AuthorityRoot
+        - Contact
+        - Image
+      properties:
+        Authority:
+          description: The address of the ACME directory.
+          type: string
+        AuthorityRoot:
+          description: "PEM: the root that has signed the certificate of that address."
+          type: string
+        Contact:
+          description: An email address for the authority.
+          type: string
+        Image:
+          type: string
+    HttpsStatus:
+      type: object
+      required:
+        - Time
+        - Routes
+        - Nodes
+        - Settings
+      properties:
+        Time:
+          description: The manager's clock.
+          type: string
+        Routes:
+          type: array
+          items:
+            $ref: "#/components/schemas/HttpsRoute"
+        Nodes:
+          type: array
+          items:
+            $ref: "#/components/schemas/HttpsNode"
+        Settings:
+          $ref: "#/components/schemas/HttpsSettings"
     MountFacts:
       description: A writable mount of a container that cannot be written to.
       type: object
@@ -4478,6 +4735,39 @@ components:
       enum:
         - tcp
         - udp
+    PublicNameFacts:
+      description: A name as the manager's DNS server knows it.
+      type: object
+      required:
+        - name
+        - isUnknown
+        - addresses
+      properties:
+        name:
+          type: string
+        isUnknown:
+          description: The server says that it has no address.
+          type: boolean
+        lookupError:
+          description: Why the server said nothing.
+          type: string
+        addresses:
+          description: Without the optional members, the swarm's proxy answers at the address. Errors are codes such as `ETIMEDOUT`.
+          type: array
+          items:
+            type: object
+            required:
+              - address
+            properties:
+              address:
+                type: string
+              httpError:
+                type: string
+              httpsError:
+                type: string
+              otherServer:
+                description: The answer on port 80, if it is not the proxy's.
+                type: string
     PublicationFacts:
       description: A published port, and the programs that listen on the port of the container to which it leads.
       type: object
@@ -4897,6 +5187,9 @@ components:
         noLeader:
           description: Why this manager could not confirm that it follows a leader; perhaps it was only slow. Undefined if it could, and on workers.
           type: string
+        https:
+          description: Only for the check `https`, on a manager of a swarm with the label skein.https.
+          $ref: "#/components/schemas/HttpsFacts"
     StackCheck:
       type: object
       required:
