@@ -11,7 +11,8 @@ esac
 
 # Debian lacks these programs or versions, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
 case "$purpose" in
-  --long) conda_packages="traefik=3 actionlint=1 docker-compose=5 tofu=1 rclone=1" ;;
+  --long) conda_packages="caddy=2 traefik=3 actionlint=1 docker-compose=5 tofu=1 rclone=1" ;;
+  --full) conda_packages="caddy=2" ;;
   *) conda_packages="" ;;
 esac
 from_conda=""
@@ -65,7 +66,6 @@ if [ "$purpose" = "--bench" ]; then
   need_command ethtool ethtool
 fi
 if [ "$purpose" = "--long" ]; then
-  need_command pebble pebble
   need_command lintian lintian
   need_command tshark tshark
   need_command iperf3 iperf3
@@ -85,6 +85,7 @@ if [ "$purpose" = "--long" ]; then
 fi
 if [ "$purpose" = "--full" ]; then
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
+  need_command pebble pebble
   need_command restic restic
   need_command fusermount3 fuse3
   need_command rclone rclone

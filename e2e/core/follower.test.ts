@@ -237,6 +237,12 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     await relabel('/services/web');
   });
 
+  await step('the settings of HTTPS', async () => {
+    await call('POST', '/skein/https/settings', { Contact: 'admin@example.com' });
+    assert.equal(at(at(await call('GET', '/skein/https'), 'Settings'), 'Contact'), 'admin@example.com');
+    await assert.rejects(call('POST', '/skein/https/renew', { Name: 'a.example.com' }), /orders no certificate/);
+  });
+
   await step('a standalone container on an overlay network, and the diagnosis', async () => {
     cluster.must(follower, 'docker run -d --name client ubuntu sleep 1000');
     await call('POST', '/networks/net/connect', { Container: 'client' });

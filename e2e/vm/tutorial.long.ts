@@ -1,10 +1,11 @@
 /** Follows docs/start/servers.md on a laptop, from three servers as people rent them to an upgrade. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { defaultProxyImage } from '../../packages/skein/src/base/containers/proxy-image.ts';
 import { findProgram } from '../../packages/skein/src/base/host/find-program.ts';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
-import { condaProgram } from '../support/conda.ts';
 import { commandsOf, fileOf, followGuide, type GuideRunner } from '../support/guide.ts';
+import { caddy } from '../support/https/internet.ts';
 import { beginUpgrades, makeCloudImage, user } from './cloud-image.ts';
 import type { Container } from './container.ts';
 import { Ethernet } from './ethernet.ts';
@@ -16,7 +17,6 @@ const page = 'docs/start/servers.md';
 const domain = 'reader.example.com';
 const commandMs = 900_000;
 const patienceMs = 180_000;
-const traefik = condaProgram('traefik');
 
 const api = `. ./.env; curl -fsS -u admin:$ADMIN_PASSWORD https://${domain}/v1/categories`;
 
@@ -61,8 +61,7 @@ async function build(laptop: Container, internet: Internet): Promise<void> {
 /** Follows docs/operations/access.md. */
 async function deployFromCi(laptop: Container): Promise<void> {
   const [keygen, grant, deploy = '', revoke = ''] = commandsOf('docs/operations/access.md#a-key-for-ci', 4);
-  const file =
-    'services: {shop: {image: "postgres:17", command: sleep 999, networks: [front]}}\\nnetworks: {front: {name: reader_front, external: true}}';
+  const file = 'services: {shop: {image: "nginx:1", deploy: {labels: {skein.https: "shop.example.com:80"}}}}';
   await laptop.run(`${keygen} && ${grant} && printf '${file}' >shop.yaml`, commandMs);
   // Debian 12's own docker cannot wait for a stack.
   laptop.give(findProgram('docker') ?? assert.fail('docker is missing'), 'docker');
@@ -74,6 +73,7 @@ async function deployFromCi(laptop: Container): Promise<void> {
     );
   const deployAs = deploy.replace('root@', `${user}@`);
   await asCi(deployAs);
+  await eventually('its name works', () => laptop.run('curl -fsS https://shop.example.com'), patienceMs, 1000);
   await assert.rejects(asCi(deployAs.replace(/shop$/, 'reader')), /ci has the role deploy, which may not/);
   assert.doesNotMatch(await asCi(`ssh ${user}@node2 id </dev/null`), /uid=/);
   await laptop.run(`${revoke} && skein stack rm shop`, commandMs);
@@ -91,6 +91,11 @@ function reader(
   let forward = Promise.resolve('');
   let category = 0;
   const acts: Readonly<Record<string, () => Promise<unknown>>> = {
+    "Pebble stands in for Let's Encrypt": async () => {
+      // The stand-in lacks the official image's digest.
+      for (const server of servers) await server.run(`skein pull -q ${defaultProxyImage.tag}`, commandMs);
+      await laptop.run(`skein swarm update --https-authority ${internet.acmeDirectory}`);
+    },
     'a user saves something': async () => {
       category = (JSON.parse(await laptop.run(`${api} -d '{"title": "Mine"}'`)) as { id: number }).id;
       assert.equal(
@@ -124,7 +129,6 @@ function reader(
   return {
     prepare: async (what) => void (await (acts[what] ?? assert.fail(`unknown step: ${what}`))()),
     async run({ command }) {
-      if (command.startsWith('curl ')) return await eventually(command, () => laptop.run(command), patienceMs, 1000);
       if (command.startsWith('skein cluster create ')) return await create(context, command, laptop, servers);
       if (!command.startsWith('skein service forward ')) {
         const output = await laptop.run(command, commandMs);
@@ -138,15 +142,15 @@ function reader(
 }
 
 test('the tutorial leads from empty servers to HTTPS, and through an upgrade', {
-  skip: traefik.skip,
+  skip: caddy.skip,
 }, async (context) => {
   await using ethernet = new Ethernet();
   const { servers, laptop } = await rentServers(ethernet, 3);
   const internet = await Internet.boot(ethernet);
-  for (const image of await writeTutorialImages(ethernet.folder, traefik.path, internet)) await internet.publish(image);
+  for (const image of await writeTutorialImages(ethernet.folder)) await internet.publish(image);
   for (const server of servers) await internet.connect(server);
   for (const server of servers) await makeCloudImage(server, internet.address);
-  await internet.register(domain, servers, laptop);
+  await internet.register(`${domain} www.example.com shop.example.com`, servers, laptop);
   await laptop.run(`mv skein.deb skein_1_$(dpkg --print-architecture).deb
 cat >compose.yaml <<'END'\n${fileOf(page, 'yaml')}END`);
   const [first = ''] = commandsOf('README.md#install-a-cluster', 4);

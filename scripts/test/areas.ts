@@ -72,7 +72,13 @@ export const areas: Readonly<Record<string, Area>> = {
       core/shared-pulls core/image-first vm/cluster-reboot
       dockerd/interop- faults/application faults/backups-guide faults/database faults/dead-daemon faults/leftovers
       faults/managers faults/many-containers faults/nemesis. faults/real-stack faults/state failures/healthy failures/tasks
-      faults/waiting upgrade/defaults upgrade/from-`),
+      faults/waiting faults/https upgrade/defaults upgrade/from-`),
+  },
+  https: {
+    sources: skein(
+      `swarm/manager/https/ swarm/manager/control/https tasks/https/ api/routes/https.ts cli/commands/https.ts`,
+    ),
+    tests: words('faults/https vm/tutorial'),
   },
   schedules: {
     sources: skein('swarm/manager/cron/ swarm/spec/schedule'),
@@ -135,7 +141,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein('api/'),
     tests: words(`core/containers core/laptop core/lifecycle core/reach core/swarm core/tools dockerd/clients
       dockerd/compose-runs dockerd/hosts-conventions dockerd/image-requests dockerd/interop-skein dockerd/migrate-files
-      dockerd/plugins faults/flood faults/managers. upgrade/defaults upgrade/earlier-command upgrade/from- vm/tutorial`),
+      dockerd/plugins faults/flood faults/managers. faults/traefik-guide upgrade/defaults upgrade/earlier-command upgrade/from- vm/tutorial`),
   },
   command: {
     sources: skein('cli/'),

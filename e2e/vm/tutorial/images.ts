@@ -1,10 +1,9 @@
-/** Stand-ins for the tutorial's images, from conda-forge's Traefik and Debian's PostgreSQL and Miniflux. */
-import { writeFileSync } from 'node:fs';
+/** Stand-ins for the tutorial's images, from conda-forge's Caddy and Debian's nginx, PostgreSQL and Miniflux. */
 import { join, resolve } from 'node:path';
 import { postgresPrograms, serverFiles } from '../../faults/real-stack/images.ts';
+import { writeProxyImage } from '../../support/https/internet.ts';
 import { type Image, layerOf, programFiles, writeLayer } from '../../support/images.ts';
 import { writeUbuntuRootfs } from '../../support/ubuntu.ts';
-import type { Internet } from './internet.ts';
 
 const miniflux = resolve(import.meta.dirname, '../../../node_modules/.cache/miniflux/usr/bin/miniflux');
 
@@ -17,18 +16,15 @@ if [ ! -e $data/PG_VERSION ]; then
 fi
 exec su -s /bin/sh nobody -c "PATH=$PATH; exec postgres -D $data -h '*' -k /tmp"`;
 
-/** @param traefik the program. Its image uses the ACME server of `internet` in place of Let's Encrypt. */
-export async function writeTutorialImages(directory: string, traefik: string, internet: Internet): Promise<Image[]> {
+const startNginx = `echo 'user root; events {} http { access_log off; server { listen 80; return 200 www; } }' >/tmp/nginx.conf
+mkdir -p /var/lib/nginx
+exec nginx -c /tmp/nginx.conf -e stderr -g 'daemon off; pid /tmp/pid; error_log stderr;'`;
+
+export async function writeTutorialImages(directory: string): Promise<Image[]> {
   const at = (name: string): string => join(directory, name);
   await writeUbuntuRootfs(at('rootfs.tar'));
   const base = await layerOf(at('rootfs.tar'));
-  writeFileSync(at('authority.crt'), await internet.authority());
-  const proxy = await writeLayer(at('proxy.tar'), {
-    '/usr/bin/traefik': traefik,
-    // Traefik needs the loader of the C library, although ldd lists nothing.
-    ...programFiles('/bin/true'),
-    '/etc/ssl/certs/ca-certificates.crt': at('authority.crt'),
-  });
+  const nginx = await writeLayer(at('nginx.tar'), programFiles('/usr/sbin/nginx', '/usr/bin/nginx'));
   const programs = postgresPrograms();
   const database = await writeLayer(at('database.tar'), {
     ...serverFiles(programs),
@@ -38,9 +34,9 @@ export async function writeTutorialImages(directory: string, traefik: string, in
   });
   const application = await writeLayer(at('application.tar'), programFiles(miniflux, '/usr/bin/miniflux'));
   const path = `PATH=${programs}:/usr/bin:/bin`;
-  const acme = `--certificatesresolvers.letsencrypt.acme.caserver=${internet.acmeDirectory}`;
   return [
-    { name: 'traefik:v3', layers: [base, proxy], config: { Env: [path], Entrypoint: ['traefik', acme] } },
+    await writeProxyImage(directory),
+    { name: 'nginx:1', layers: [base, nginx], config: { Env: [path], Cmd: ['sh', '-ec', startNginx] } },
     {
       name: 'postgres:17',
       layers: [base, database],

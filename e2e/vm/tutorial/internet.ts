@@ -70,9 +70,9 @@ export class Internet {
     return this.#machine.run('cat ca.crt');
   }
 
-  /** Gives a name to servers. The ACME server and the visitor learn it, and the visitor trusts that server's certificates. */
-  async register(domain: string, servers: readonly Container[], visitor: Container): Promise<void> {
-    const records = servers.map(({ address }) => `${address} ${domain}`).join('\n');
+  /** Gives names, separated by spaces, to servers. The ACME server and the visitor learn them, and the visitor trusts that server's certificates. */
+  async register(domains: string, servers: readonly Container[], visitor: Container): Promise<void> {
+    const records = servers.map(({ address }) => `${address} ${domains}`).join('\n');
     for (const machine of [this.#machine, visitor]) await machine.run(`echo '${records}' >>/etc/hosts`);
     await trust(visitor, await this.#machine.run(`${curl} https://${this.#machine.address}:${managementPort}/roots/0`));
   }

@@ -1,0 +1,67 @@
+/**
+ * Clients that never retry: `node visitors.ts ROOT NAME SOCKET_NAME ADDRESS…`. Until SIGTERM, it asks each address for NAME over a new
+ * connection and over a kept one, and keeps a WebSocket to SOCKET_NAME open there. Then it prints a Visits.
+ */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { Agent, get } from 'node:https';
+import type { Duplex } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { TLSSocket } from 'node:tls';
+
+export interface Visits {
+  /** A status or an error → how often. */
+  readonly results: Record<string, number>;
+  /** The serial numbers of the certificates that each address has shown. */
+  readonly serials: Record<string, string[]>;
+  /** The WebSockets that still echo at the end. */
+  readonly openSockets: number;
+}
+
+export const visitingNotice = 'visiting';
+
+async function visit(root: string, name: string, socketName: string, addresses: string[]): Promise<Visits> {
+  const common = { ca: readFileSync(root), timeout: 60_000 };
+  const results: Record<string, number> = {};
+  const serials = new Map(addresses.map((address) => [address, new Set<string>()]));
+  const stopped = new AbortController();
+  process.once('SIGTERM', () => stopped.abort());
+  const ask = (host: string, agent: Agent | false): Promise<string> =>
+    new Promise((resolve) => {
+      const call = get({ ...common, host, agent, servername: name, headers: { host: name } }, (response) => {
+        const serial = (response.socket as TLSSocket).getPeerX509Certificate()?.serialNumber;
+        if (serial) serials.get(host)?.add(serial);
+        response.resume().once('close', () => resolve(response.complete ? String(response.statusCode) : 'cut off'));
+      });
+      call.on('error', (error) => resolve(error.message)).once('timeout', () => call.destroy(new Error('timeout')));
+    });
+  const open = async (host: string): Promise<Duplex> => {
+    const headers = { host: socketName, connection: 'Upgrade', upgrade: 'websocket' };
+    const [, socket] = await once(
+      get({ ...common, timeout: 0, host, agent: false, servername: socketName, headers }),
+      'upgrade',
+    );
+    return socket.on('error', () => socket.destroy());
+  };
+  const sockets = await Promise.all(addresses.map(open));
+  console.error(visitingNotice);
+  const repeat = async (host: string, agent: Agent | false): Promise<void> => {
+    for (; !stopped.signal.aborted; await sleep(100)) {
+      const result = await ask(host, agent);
+      results[result] = (results[result] ?? 0) + 1;
+    }
+  };
+  await Promise.all(addresses.flatMap((host) => [repeat(host, false), repeat(host, new Agent({ keepAlive: true }))]));
+  const echoes = async (socket: Duplex): Promise<boolean> => {
+    if (!socket.writable) return false;
+    socket.write('hello\n');
+    return await Promise.race([once(socket, 'data').then(Boolean, () => false), sleep(5000, false)]);
+  };
+  const openSockets = (await Promise.all(sockets.map(echoes))).filter(Boolean).length;
+  return { results, serials: Object.fromEntries([...serials].map(([host, own]) => [host, [...own]])), openSockets };
+}
+
+if (import.meta.main) {
+  const [root = '', name = '', socketName = '', ...addresses] = process.argv.slice(2);
+  process.stdout.write(JSON.stringify(await visit(root, name, socketName, addresses)), () => process.exit());
+}
