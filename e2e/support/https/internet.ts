@@ -34,6 +34,7 @@ export async function writeProxyImage(directory: string): Promise<Image> {
 export class Internet implements Disposable {
   readonly #cluster: Cluster;
   readonly directory = mkdtempSync(join(tmpdir(), 'skein-https-'));
+  readonly authority = `https://${outsideAddress}:14000/dir`;
   readonly #names: Record<string, readonly string[]> = {};
 
   private constructor(cluster: Cluster) {
@@ -49,7 +50,7 @@ export class Internet implements Disposable {
 
   /** For `skein swarm update`. */
   get flags(): string {
-    return `--https-authority https://${outsideAddress}:14000/dir --https-authority-root ${this.at('server.crt')}`;
+    return `--https-authority ${this.authority} --https-authority-root ${this.at('server.crt')}`;
   }
 
   /** The number of certificates that Pebble has issued. */
@@ -72,7 +73,7 @@ export class Internet implements Disposable {
     renameSync(this.at('names.new'), this.at('names.json'));
   }
 
-  /** Resolves when Pebble has carried out a request with such a path. The leader never gets that answer. */
+  /** Resolves when Pebble has carried out a request with such a path and body. The leader never gets that answer. */
   async hold(path: RegExp): Promise<void> {
     rmSync(this.at('held'), { force: true });
     writeFileSync(this.at('hold'), path.source);

@@ -3,12 +3,13 @@
  *
  * - A DNS server gives each name in `names.json` its addresses in a random order. Pebble takes the first.
  * - A gate on port 14000 passes requests on to Pebble. While `hold` has a pattern, it keeps the answer to the next request
- *   whose path matches, and renames that file to `held`.
+ *   whose path and body match, and renames that file to `held`.
  */
 import { createSocket } from 'node:dgram';
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { createServer, request } from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { AUTHORITATIVE_ANSWER, decode, encode, RECURSION_AVAILABLE } from 'dns-packet';
 
 const [directory = ''] = process.argv.slice(2);
@@ -28,15 +29,14 @@ dns.on('message', (data, { address, port }) => {
 });
 
 const keys = { key: readFileSync(at('server.key')), cert: readFileSync(at('server.crt')) };
-createServer(keys, (incoming, outgoing) => {
+createServer(keys, async (incoming, outgoing) => {
   const { method, url: path = '', headers } = incoming;
-  const passed = request(
-    { port: 14001, host: '127.0.0.1', method, path, headers, rejectUnauthorized: false },
-    (answer) => {
-      if (existsSync(at('hold')) && new RegExp(readFileSync(at('hold'), 'utf8')).test(path))
-        return renameSync(at('hold'), at('held'));
-      answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers));
-    },
-  );
-  incoming.pipe(passed).on('error', () => outgoing.destroy());
+  const body = await text(incoming).catch(() => '');
+  const options = { port: 14001, host: '127.0.0.1', method, path, headers, rejectUnauthorized: false };
+  const passed = request(options, (answer) => {
+    if (existsSync(at('hold')) && new RegExp(readFileSync(at('hold'), 'utf8')).test(`${path} ${body}`))
+      return renameSync(at('hold'), at('held'));
+    answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers));
+  });
+  passed.on('error', () => outgoing.destroy()).end(body);
 }).listen(14000);

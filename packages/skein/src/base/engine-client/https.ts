@@ -19,7 +19,7 @@ export interface HttpsWatch {
   readonly signal: AbortSignal;
   readonly say: (line: string) => void;
   readonly warn: (line: string) => void;
-  /** Replaces the limit of each wait. */
+  /** Replaces the limit of each wait, unless it is 0. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -28,7 +28,7 @@ export async function readHttps(client: EngineClient): Promise<HttpsStatus> {
     return await client.get('/skein/https');
   } catch (cause) {
     if (!(cause instanceof EngineError) || cause.status !== 404) throw cause;
-    const message = `this daemon ignores the label ${skeinLabels.https.key}: run this version of Skein on all managers, and use its own socket`;
+    const message = `this daemon ignores the label ${skeinLabels.https.key}: run this version of Skein on all managers`;
     throw new CommandError(message, 1, { cause });
   }
 }
@@ -47,12 +47,19 @@ export async function readPatiently(client: EngineClient, signal: AbortSignal): 
 const namesOf = (specs: readonly (ServiceSpec | null | undefined)[]): Set<string> =>
   new Set(specs.flatMap((spec) => (spec?.Labels?.[skeinLabels.https.key] === undefined ? [] : (spec.Name ?? ''))));
 
+/** @returns undefined if the socket does not serve Skein's own routes. The deployment works there all the same. */
+const readFirst = ({ client, signal, warn }: HttpsWatch): Promise<HttpsStatus | undefined> =>
+  readPatiently(client, signal).catch((error: unknown) => {
+    if (!(error instanceof EngineError) || error.status !== 403) throw error;
+    return void warn(`WARNING: cannot tell whether HTTPS works: ${error.message}`);
+  });
+
 /** For a command that does not wait. */
-export async function mentionHttps({ client, warn }: HttpsWatch, specs: readonly ServiceSpec[]): Promise<void> {
+export async function mentionHttps(watch: HttpsWatch, specs: readonly ServiceSpec[]): Promise<void> {
   const names = namesOf(specs);
-  if (names.size === 0) return;
-  const urls = (await readHttps(client)).Routes.filter(({ Service }) => names.has(Service)).map(urlOf);
-  warn(`"skein https ls" shows when these addresses have their certificates: ${urls.join(', ')}`);
+  const routes = names.size > 0 ? (await readFirst(watch))?.Routes.filter(({ Service }) => names.has(Service)) : [];
+  if (routes?.length)
+    watch.warn(`"skein https ls" shows when these addresses have their certificates: ${routes.map(urlOf).join(', ')}`);
 }
 
 /** Prints the address of each route of these services. @throws CommandError that says why one does not work. */
@@ -61,7 +68,8 @@ export async function awaitHttps(watch: HttpsWatch, specs: readonly (ServiceSpec
   const names = namesOf(specs);
   if (names.size === 0) return;
   const ownIn = ({ Routes }: HttpsStatus) => Routes.filter(({ Service }) => names.has(Service));
-  const first = await readPatiently(client, signal);
+  const first = await readFirst(watch);
+  if (first === undefined) return;
   await retryStale(watch, ownIn(first), Date.parse(first.Time));
   const mentioned = new Set<string>();
   for (const begin = performance.now(); ; await sleep(pollMs, undefined, { signal })) {
@@ -70,7 +78,7 @@ export async function awaitHttps(watch: HttpsWatch, specs: readonly (ServiceSpec
     const waitedMs = performance.now() - begin;
     const failures = [
       ...errors,
-      ...waits.flatMap(({ text, limitMs }) => (waitedMs > (timeoutMs ?? limitMs) ? text : [])),
+      ...waits.flatMap(({ text, limitMs }) => (waitedMs > (timeoutMs || limitMs) ? text : [])),
     ];
     if (failures.length > 0)
       throw new CommandError(['the services are deployed, but HTTPS does not work yet:', ...failures].join('\n  '));

@@ -2,10 +2,11 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import type { Service } from '../../base/engine-api/index.ts';
+import { awaitHttps } from '../../base/engine-client/https.ts';
 import { byName, labelled, nameOf, networkNames } from '../stack-objects.ts';
 import { changesOf, deploymentOf, describe, isJob, latestDeployment, ranAgain } from './changes.ts';
 import { Failures, shortPatienceMs, type Waiting } from './failures.ts';
-import { failing, type Target, updateService } from './target.ts';
+import { failing, httpsWatchOf, type Target, updateService } from './target.ts';
 
 export async function rollBackStack(target: Target, waiting: Waiting): Promise<void> {
   const { client, reporter, stack, isDryRun } = target;
@@ -26,6 +27,11 @@ export async function rollBackStack(target: Target, waiting: Waiting): Promise<v
     if (!isDryRun) await failing(`roll back service ${name}`, rollBack(target, service));
   }
   await failures?.waitForAll(services.map(({ ID }) => ID ?? ''));
+  if (failures)
+    await awaitHttps(
+      httpsWatchOf(target, waiting),
+      services.map(({ PreviousSpec }) => PreviousSpec),
+    );
 }
 
 /** Without `--compose`, a deployment writes every service, and numbers none. */

@@ -73,6 +73,14 @@ export async function createCertificateRequest(): Promise<CertificateRequest> {
   return { csr: `${request.toString('pem')}\n`, key: await exportKey(keys.privateKey) };
 }
 
+/** @returns a request for a web server's certificate, as DER. It has no subject, which cannot hold a name over 64 characters. */
+export async function createNameRequest(name: string, keys: webcrypto.CryptoKeyPair): Promise<Buffer> {
+  const extensions = [new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: name }])];
+  return Buffer.from(
+    (await x509.Pkcs10CertificateRequestGenerator.create({ keys, signingAlgorithm, extensions })).rawData,
+  );
+}
+
 /**
  * Signs a node certificate. Only the public key of the request is used.
  * @param expirySeconds validity from now on; at least `minNodeCertificateSeconds`.

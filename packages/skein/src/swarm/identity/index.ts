@@ -6,6 +6,7 @@ export {
   type CertificateAuthority,
   type CertificateRole,
   createCertificateRequest,
+  createNameRequest,
   createRootCa,
   crossSignRoot,
   defaultNodeCertificateSeconds,

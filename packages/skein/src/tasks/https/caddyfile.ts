@@ -38,6 +38,8 @@ export function caddyfile(
       ...block('handle /certificates/*', [`root * ${mountPoint}`, 'file_server']),
     ]),
     ...block('http://', block('route', [...challenge, 'redir https://{host}{uri} 308'])),
+    // A client may ask for another name than that of its handshake. Caddy would answer with an empty success.
+    ...block('https://', ['respond 404']),
     ...[...names].flatMap(([name, own]) =>
       block(`https://${name}`, [
         // Caddy asks at each handshake, so a renewal needs no reload.

@@ -1,10 +1,10 @@
 /** The steps of an order at an ACME authority (RFC 8555). Each is a request of its own, so another leader can continue. */
-import { getCACertificates } from 'node:tls';
+import { createSecureContext, getCACertificates } from 'node:tls';
 import { type AcmeAccount, AcmeClient, AcmeOrder, CryptoKeyUtils } from '@fishballpkg/acme';
-import { generateCSR } from '@fishballpkg/acme/generateCSR';
 import undici from 'undici';
 import * as z from 'zod';
 import { printable } from '../../../base/index.ts';
+import { createNameRequest } from '../../identity/index.ts';
 import { type Authority, type AuthorityOptions, type OrderState, Refusal } from './types.ts';
 
 const limits = { headersTimeout: 30_000, bodyTimeout: 30_000, maxResponseSize: 1024 ** 2 } as const;
@@ -38,7 +38,8 @@ function throwRefusals(client: AcmeClient): void {
 export async function openAuthority(options: AuthorityOptions, signal: AbortSignal): Promise<Authority> {
   const { settings, accountKey, proxies } = options;
   const ca = [...getCACertificates('system'), ...getCACertificates('bundled'), settings.authorityRoot].filter(Boolean);
-  const agent = new undici.EnvHttpProxyAgent({ ...proxies, ...limits, connect: { ca }, requestTls: { ca } });
+  const tls = { secureContext: createSecureContext({ ca }) };
+  const agent = new undici.EnvHttpProxyAgent({ ...proxies, ...limits, connect: tls, requestTls: tls });
   signal.throwIfAborted();
   signal.addEventListener('abort', () => void agent.destroy(), { once: true });
   // The library calls the global `fetch`, which nothing else in the daemon uses.
@@ -79,7 +80,7 @@ async function advance(order: AcmeOrder, key: string): Promise<OrderState> {
   if (status === 'ready') {
     // The library's own call would create a key that is stored nowhere when the authority issues its certificate.
     const keyPair = await CryptoKeyUtils.importKeyPairFromPemPrivateKey(key);
-    const csr = Buffer.from(await generateCSR({ domains: order.domains, keyPair })).toString('base64url');
+    const csr = (await createNameRequest(order.domains[0] ?? '', keyPair)).toString('base64url');
     await (await order.account.jwsFetch(finalize, { payload: { csr } })).body?.cancel();
     return {};
   }

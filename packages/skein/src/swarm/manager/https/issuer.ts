@@ -26,8 +26,8 @@ const polls = { firstMs: 250, longestMs: 3_000 } as const;
 const longestSleepMs = 3_600_000;
 /** After a round whose results could not be stored. */
 const unstoredPauseMs = 60_000;
-/** A clock that is far ahead would find each new certificate due. */
-const shortestRenewalMs = 3_600_000;
+/** A clock that is far ahead would find each new certificate due. Let's Encrypt issues five for a name in a week. */
+const wrongClockPauseMs = 2 * 24 * 3_600_000;
 
 export interface IssuerOptions extends LoopContext {
   readonly httpProxies?: (() => HttpProxies) | undefined;
@@ -165,7 +165,7 @@ export class Issuer implements LoopTask, AsyncDisposable {
     logger.info({ name, until }, 'got a certificate');
     if (store.view((tx) => nextOrderAt(recordOf(tx, name), settings)) > now) return;
     const text = `the new certificate ends at ${until}, and is due already: check the clock of the leader`;
-    this.#fail(name, settings, { text, retryAfterMs: now + shortestRenewalMs }, true);
+    this.#fail(name, settings, { text, retryAfterMs: now + wrongClockPauseMs }, true);
   }
 
   /** @param endsOrder false if the next attempt should continue the order. */
