@@ -11,7 +11,7 @@ import { forcedCommand } from './access/client.ts';
 
 const page = 'docs/guides/https.md';
 
-test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) => {
+test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (context) => {
   await using cluster = await Cluster.start('https', 2, { managers: 1, image: false });
   using internet = await Internet.start(cluster);
   const run = (line: string, variables: readonly string[] = []) => {
@@ -46,10 +46,10 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
   await must(`skein swarm update ${internet.flags} --https-contact admin@example.com`);
   internet.register(['shop.example.com', 'api.example.com', 'intranet.example.com', 'ci.example.com']);
   writeFileSync(internet.at('compose.yaml'), fileOf(page, 'yaml'));
-  await followGuide(t, 'guides/https.md', { run: async ({ command }) => (await run(command)).stdout });
+  await followGuide(context, 'guides/https.md', { run: async ({ command }) => (await run(command)).stdout });
   const firstProxies = await proxies();
 
-  await t.test("every node serves, redirects, and passes the client's address on", async () => {
+  await context.test("every node serves, redirects, and passes the client's address on", async () => {
     assert.equal(internet.issued, 3);
     for (const host of ['node1', 'node2']) {
       const { stdout } = await internet.curl(
@@ -63,7 +63,7 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
     }
   });
 
-  await t.test('an application reaches no other one, by name or by address', async () => {
+  await context.test('an application reaches no other one, by name or by address', async () => {
     const addresses = await must(`skein service exec api ip -o -4 address show eth0 | awk -F '[ /]+' '{print $4}'
       skein service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}}{{end}}' api | cut -d / -f 1`);
     const targets = ['api', ...addresses.trim().split('\n')];
@@ -79,7 +79,7 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
     assert.match(await must('skein trace shop_web api:8080', 1), /shares no network/);
   });
 
-  await t.test('a snippet applies to its path, and a bad one fails only its deployment', async () => {
+  await context.test('a snippet applies to its path, and a bad one fails only its deployment', async () => {
     const file = fileOf(`${page}#a-snippet-for-caddy`, 'yaml');
     await must(write('admin', file));
     const assertServed = async (): Promise<void> => {
@@ -93,11 +93,13 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
     assert.match(await must(write('admin', file.replace('header ', 'haeder ')), 1), /unrecognized directive: haeder/);
     await must(write('admin', file.replace('403', '403\n      }')), 1);
     await assertServed();
-    await must(write('admin', file.replace('uri strip_prefix /admin', 'reverse_proxy api:8080')));
+    const passing = (to: string) => write('admin', file.replace('uri strip_prefix /admin', `reverse_proxy ${to}:8080`));
+    assert.match(await must(passing('web'), 1), /sends requests to web, .* such as admin_web/);
+    await must(passing('api'));
     assert.match(await get('https://shop.example.com/admin'), /^ \/admin /);
   });
 
-  await t.test("a user's certificate is served, and needs no order", async () => {
+  await context.test("a user's certificate is served, and needs no order", async () => {
     selfSign(internet.at('fullchain.pem'), internet.at('privkey.pem'), 'DNS:*.example.com');
     await must(write('intranet', fileOf(`${page}#your-own-certificate`, 'yaml')));
     assert.match(await get('https://intranet.example.com', '--cacert', internet.at('fullchain.pem')), /^intranet /);
@@ -108,7 +110,7 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
     assert.equal(await get('https://api.example.com', '-H', 'Host: a.b.example.com', '-w', '%{http_code}'), '404');
   });
 
-  await t.test('the role deploy gets only its names, and no snippet', async () => {
+  await context.test('the role deploy gets only its names, and no snippet', async () => {
     const asCi = forcedCommand(internet.directory, '--name ci --role deploy --stack ci --domain ci.example.com').map(
       (each) => each.replace(/^PATH=/, `PATH=${dirname(skeinBinary)}:`),
     );
@@ -127,7 +129,7 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
     assert.match(await must('skein https renew shop.example.com', 1, asCi), /may not renew/);
   });
 
-  await t.test('a missing DNS record and a wrong port are named, and the remedies work', async () => {
+  await context.test('a missing DNS record and a wrong port are named, and the remedies work', async () => {
     const file = (port: number) =>
       fileOf(page, 'yaml')
         .replace('shop', 'late')
@@ -140,30 +142,29 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (t) =
     assert.match(report, /no address for late.example.com/);
     assert.match(report, /no task of late_web listens on port 80 .*:8080/);
     internet.register(['late.example.com']);
-    await must('skein https renew late.example.com');
     await must(write('late', file(8080)));
     assert.match(await get('https://late.example.com'), /^late /);
   });
 
-  await t.test('no proxy has restarted, and it goes with the last label', async () => {
+  await context.test('no proxy has restarted, and it goes with the last label', async () => {
     assert.equal(await proxies(), firstProxies);
     await must('skein doctor --only https; skein service rm api; skein stack rm shop admin intranet ci late');
     assert.equal(await must('skein service ls -q; skein secret ls -q'), '');
     await until('the network is gone', async () => !(await must('skein network ls')).includes('skein-https'));
   });
 
-  await t.test("a host's own web server is named, and a first snippet that is bad closes its route", async () => {
+  await context.test("a host's own web server is named, and a first snippet that is bad closes its route", async () => {
     const server = cluster.start('node2', ['busybox', 'httpd', '-f', '-p', '80']);
     const bad = fileOf(`${page}#a-snippet-for-caddy`, 'yaml').replace('header ', 'haeder ');
     await until('it listens', async () => (await internet.curl('http://any', 'node2')).exitCode === 0);
-    assert.match(
-      await must(write('shop', fileOf(page, 'yaml')), 1),
-      /node2: port 80\/tcp of this host is held by .*busybox/,
-    );
+    const refusal = await must(write('shop', fileOf(page, 'yaml')), 1);
+    assert.match(refusal, /node2: port 80\/tcp of this host is held by .*busybox/);
+    await must(`${/skein service update .*/.exec(refusal)?.[0]} -d --update-monitor 1s`);
+    await must(write('shop', fileOf(page, 'yaml')));
     await server.stop();
     await must('skein stack rm shop');
     assert.match(await must(write('admin', bad), 1), /Caddy refuses the snippet: .*haeder/);
-    assert.equal(await get('https://shop.example.com/admin', '-w', '%{http_code}'), '503');
+    assert.equal((await internet.curl('https://shop.example.com/admin', 'node1', '-w', '%{http_code}')).stdout, '503');
     await must('skein stack rm admin');
   });
 });

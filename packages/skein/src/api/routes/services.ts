@@ -17,11 +17,11 @@ import { invalid } from '../errors.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
 import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
+import { checkSite } from '../site-check.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { networkViews } from '../views/network.ts';
 import { withDefaults } from '../views/service-defaults.ts';
 import { asCounted, serviceStatus } from '../views/service-status.ts';
-import { checkSnippet } from './https.ts';
 
 const serviceFilters = ['id', 'name', 'label', 'mode', 'runtime'];
 
@@ -46,10 +46,10 @@ export function serviceRoutes(engine: Engine): Route[] {
       const ofLogin = assignLogin(engine, call, spec);
       const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
       const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
-      const ofSnippet = await checkSnippet(engine, spec, undefined, call.signal);
+      const ofSite = await checkSite(engine, spec, undefined, call.signal);
       const ofImage = await engine.imagePins.pin(spec);
       const ofLabels = serviceWarningLines(serviceSpec.encode(spec));
-      const warnings = [...ofLabels, ...ofLogin, ...ofVolumes, ...ofNames, ...ofSnippet, ...ofImage];
+      const warnings = [...ofLabels, ...ofLogin, ...ofVolumes, ...ofNames, ...ofSite, ...ofImage];
       return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);
     }),
     get('/services/:id', (call) => {
@@ -118,7 +118,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
           ...assignLogin(engine, call, spec, earlier),
           ...(await control.volumes.warnings(spec, current.spec, call.signal)),
           ...control.store.view((tx) => sharedNameWarnings(tx, spec, current.spec)),
-          ...(await checkSnippet(engine, spec, current.spec, call.signal)),
+          ...(await checkSite(engine, spec, current.spec, call.signal)),
           ...(await engine.imagePins.pin(spec, current)),
         ];
   control.updateService(current.id, version, spec, { rollback: rollback === 'previous' ? 'previous' : 'none' });

@@ -1,6 +1,6 @@
 /** Tells from the answer of /skein/https whether the names of some services work. Pure. */
 import type { HttpsCertificate, HttpsNode, HttpsRoute, HttpsStatus } from '../engine-api/index.ts';
-import { proxyName } from '../labels/index.ts';
+import { proxyName, proxyPorts } from '../labels/index.ts';
 
 export interface HttpsProgress {
   /** Faults that no wait mends, with their remedies. */
@@ -16,6 +16,9 @@ const proxyMs = 300_000;
 const certificateMs = 300_000;
 /** A program without a health check counts as running before it listens. */
 const listenMs = 90_000;
+
+/** A node takes a port this soon after another program has closed it. */
+const portMs = 8_000;
 
 export const urlOf = ({ Name, Path }: HttpsRoute): string => `https://${Name}${Path}`;
 
@@ -33,6 +36,12 @@ export const proxyFailures = (nodes: readonly HttpsNode[]): string[] =>
 export const takenPorts = (nodes: readonly HttpsNode[]): string[] =>
   nodes.flatMap(({ Node, TakenPorts }) => TakenPorts.map((text) => `${Node}: ${text}`));
 
+function portsRemedy(nodes: readonly HttpsNode[]): string {
+  const others = nodes.map(({ Node }) => `node.hostname!=${Node}`).join();
+  const flags = proxyPorts.map((port) => `--label-add 'skein.publish.${port}.nodes=${others}'`).join(' ');
+  return `${takenPorts(nodes).join('; ')}. Stop that program, or leave the ports to it: skein service update ${flags} ${proxyName}`;
+}
+
 export function notListening({ Service, Port, Listening = [] }: HttpsRoute): string {
   const instead = Listening.length > 0 ? `They listen on ${Listening.join(', ')}` : 'They listen on no port';
   return `no task of ${Service} listens on port ${Port} of all its addresses. ${instead}`;
@@ -42,11 +51,14 @@ export const certificateRemedy = (name: string, { NextOrder }: HttpsCertificate)
   `Skein tries again at ${NextOrder.replace(/\.\d+Z$/, 'Z')}, or when you run "skein https renew ${name}"`;
 
 export function httpsProgress({ Nodes }: HttpsStatus, routes: readonly HttpsRoute[]): HttpsProgress {
+  const taken = Nodes.filter(({ TakenPorts }) => TakenPorts.length > 0);
+  // This explains the failures of orders, too.
+  if (taken.length > 0) return { errors: [], waits: [{ text: portsRemedy(taken), limitMs: portMs }], warnings: [] };
   const having = (...states: HttpsNode['State'][]) => Nodes.filter(({ State }) => states.includes(State));
   const isServed = having('current').length > 0;
   const late = isServed ? having('outdated') : having('outdated', 'starting', 'unknown');
   const failures = proxyFailures(Nodes);
-  const errors = takenPorts(Nodes).map((text) => `${text}. Stop it, or limit the proxy's ports to other nodes`);
+  const errors: string[] = [];
   if (!isServed && late.length === 0)
     errors.push(...failures, `no proxy runs: see "skein service ps --no-trunc ${proxyName}"`);
   const waits = late.length > 0 ? [{ text: `the proxy is not ready on ${hostsOf(late)}`, limitMs: proxyMs }] : [];

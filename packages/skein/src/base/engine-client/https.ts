@@ -9,8 +9,6 @@ import { httpsProgress, urlOf } from './https-progress.ts';
 const pollMs = 500;
 /** A wait is mentioned after this time. */
 const noticeMs = 3_000;
-/** A failure of this age is from before the deployment, and the user may have removed its cause. */
-const staleFailureMs = 45_000;
 /** Managers answer again after an election. */
 const leaderMs = 30_000;
 
@@ -68,12 +66,12 @@ export async function awaitHttps(watch: HttpsWatch, specs: readonly (ServiceSpec
   const names = namesOf(specs);
   if (names.size === 0) return;
   const ownIn = ({ Routes }: HttpsStatus) => Routes.filter(({ Service }) => names.has(Service));
-  const first = await readFirst(watch);
-  if (first === undefined) return;
-  await retryStale(watch, ownIn(first), Date.parse(first.Time));
+  if ((await readFirst(watch)) === undefined) return;
+  const retried = new Set<string>();
   const mentioned = new Set<string>();
   for (const begin = performance.now(); ; await sleep(pollMs, undefined, { signal })) {
     const status = await readPatiently(client, signal);
+    if (await retryEarlierFailures(watch, status, ownIn(status), retried)) continue;
     const { errors, waits, warnings } = httpsProgress(status, ownIn(status));
     const waitedMs = performance.now() - begin;
     const failures = [
@@ -94,14 +92,26 @@ export async function awaitHttps(watch: HttpsWatch, specs: readonly (ServiceSpec
   }
 }
 
-async function retryStale({ client, warn }: HttpsWatch, routes: readonly HttpsRoute[], now: number): Promise<void> {
-  const stale = routes.filter(
-    ({ Certificate: { State, IsOrdering, Failed } }) =>
-      State !== 'valid' && !IsOrdering && now - Date.parse(Failed) > staleFailureMs,
+/** The user may have removed the cause of a failure from before this command. @returns whether it has asked for an order. */
+async function retryEarlierFailures(
+  { client, warn }: HttpsWatch,
+  { Time, Nodes }: HttpsStatus,
+  routes: readonly HttpsRoute[],
+  retried: Set<string>,
+): Promise<boolean> {
+  if (Nodes.some(({ TakenPorts }) => TakenPorts.length > 0)) return false;
+  // By the manager's clock, which may differ from this one.
+  const began = Date.parse(Time) - performance.now();
+  const failed = routes.filter(
+    ({ Certificate: { State, IsOrdering, Failed } }) => State !== 'valid' && !IsOrdering && Date.parse(Failed) < began,
   );
-  for (const Name of new Set(stale.map((route) => route.Name)))
+  const names = new Set(failed.map(({ Name }) => Name)).difference(retried);
+  for (const Name of names) {
+    retried.add(Name);
     await client.send('/skein/https/renew', { body: { Name } }).catch((error: unknown) => {
       if (!(error instanceof EngineError)) throw error;
       warn(`WARNING: ${error.message}`);
     });
+  }
+  return names.size > 0;
 }

@@ -1086,6 +1086,13 @@ export declare type HttpsSettings = Message<"docker.swarmkit.v1.HttpsSettings"> 
    * @generated from field: docker.swarmkit.v1.ContainerSpec image = 4;
    */
   image?: ContainerSpec | undefined;
+
+  /**
+   * The spec that the proxy had when it was removed. The next one takes the administrator's changes from it.
+   *
+   * @generated from field: docker.swarmkit.v1.ServiceSpec former_proxy = 5;
+   */
+  formerProxy?: ServiceSpec | undefined;
 };
 
 /**

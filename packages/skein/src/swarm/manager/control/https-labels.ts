@@ -19,7 +19,8 @@ import { PortConfig_Protocol } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { attachmentConfigs, findIngress, isProxyNetwork } from '../allocator/index.ts';
-import { isBackend, isProxy, readSite, routesOf } from '../https/index.ts';
+import { isProxy } from '../https/proxy.ts';
+import { isBackend, readSite, routesOf } from '../https/sites.ts';
 import { nameOf } from '../policy.ts';
 
 const { https, httpsCertificate, httpsSnippet } = skeinLabels;
@@ -31,15 +32,22 @@ export function applyHttpsLabels(spec: ServiceSpec, stored: ServiceSpec | undefi
   const isProxySpec = stored?.task?.https === TaskSpec_HttpsPart.PROXY;
   if (name === proxyName && stored === undefined)
     throw rpcInvalid(`the name ${proxyName} is reserved for the HTTPS proxy: choose another one`);
-  const [problem] = problemsOf(spec, isProxySpec);
+  const problems = problemsOf(spec, isProxySpec);
+  // Earlier releases stored any label, and its mistakes do not block an update.
+  const known = new Set(stored && problemsOf(stored, isProxySpec));
+  const problem = problems.find((each) => !known.has(each));
   if (problem !== undefined) throw rpcInvalid(problem);
-  const own = https.key in labels ? TaskSpec_HttpsPart.BACKEND : TaskSpec_HttpsPart.NONE;
+  const own = https.key in labels && problems.length === 0 ? TaskSpec_HttpsPart.BACKEND : TaskSpec_HttpsPart.NONE;
   spec.task.https = isProxySpec ? TaskSpec_HttpsPart.PROXY : own;
 }
 
-function problemsOf({ annotations, mode, endpoint }: ServiceSpec, isProxySpec: boolean): string[] {
+function problemsOf({ annotations, mode, endpoint, task }: ServiceSpec, isProxySpec: boolean): string[] {
   const labels = annotations?.labels ?? {};
   const value = labels[https.key];
+  const ofContainer = task?.runtime.case === 'container' ? task.runtime.value.labels[https.key] : undefined;
+  // Any other value may be the user's own label, which earlier releases accept.
+  if (value === undefined && readRoutes(ofContainer ?? '').routes.length > 0)
+    return [invalidLabel(https.key, 'it has no effect on a container: use --label, or deploy.labels in a stack file')];
   if (value === undefined)
     return [httpsCertificate.key, httpsSnippet.key]
       .filter((key) => key in labels)
@@ -92,7 +100,7 @@ function refuseProxyPorts(publisher: Service, backend: Service): void {
 }
 
 /** Call it before the store has `service`. @throws RpcError */
-export function checkHttps(tx: ReadTransaction, service: Service, before: Service | undefined): void {
+export function checkHttps(tx: ReadTransaction, service: Service, before: Service | undefined, now: number): void {
   const networks = attachmentConfigs(service.spec).flatMap(({ target }) => tx.get('network', target) ?? []);
   if (networks.some(isProxyNetwork))
     throw rpcInvalid(
@@ -104,8 +112,7 @@ export function checkHttps(tx: ReadTransaction, service: Service, before: Servic
     throw rpcInvalid(
       invalidLabel(https.key, 'the proxy cannot reach a task in the network "host": use an overlay network'),
     );
-  const { problem } = readSite(tx, service.spec);
-  if (problem !== undefined) throw rpcInvalid(problem);
+  checkSite(tx, service, before, now);
   if (before && isBackend(before)) return;
   const earlier = tx.list('node').find((node) => node.managerStatus && node.description && !hasFeature(node, 'https'));
   if (earlier)
@@ -113,6 +120,18 @@ export function checkHttps(tx: ReadTransaction, service: Service, before: Servic
       'FailedPrecondition',
       `manager ${earlier.description?.hostname} would ignore ${https.key} as the leader: upgrade all managers first`,
     );
+}
+
+function checkSite(tx: ReadTransaction, service: Service, before: Service | undefined, now: number): void {
+  const { problem, certificate } = readSite(tx, service.spec);
+  if (problem !== undefined) throw rpcInvalid(problem);
+  if (certificate === undefined || (certificate.from <= now && now < certificate.until)) return;
+  // A certificate that has expired in use blocks no other change.
+  if (certificate.pem === readSite(tx, before?.spec).certificate?.pem) return;
+  const [from, until] = [certificate.from, certificate.until].map((ms) => new Date(ms).toISOString());
+  throw rpcInvalid(
+    invalidLabel(httpsCertificate.key, `the certificate is valid only from ${from} to ${until}: use a current one`),
+  );
 }
 
 /** @throws RpcError if another service has the ports of the proxy, or if the swarm has no routing mesh. */

@@ -22,7 +22,8 @@ import {
 } from '../allocator/index.ts';
 import { keepStoredForm } from '../comparable-spec.ts';
 import { planJob } from '../cron/index.ts';
-import { isBackend, isProxy, reconcileProxy } from '../https/index.ts';
+import { isProxy, reconcileProxy } from '../https/proxy.ts';
+import { isBackend } from '../https/sites.ts';
 import { isJob, isOutdated, isServing } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { checkHttps, checkNewProxy, refuseRemovalOfProxy } from './https-labels.ts';
@@ -50,6 +51,7 @@ export function serviceControl({ store, localRoutes, quarantine, now = Date.now 
       write((tx) => {
         const service = create(ServiceSchema, { id: newObjectId(), spec: accept(tx, spec), specVersion: {} });
         if (isJob(service)) planJob(tx, service, now());
+        checkHttps(tx, service, undefined, now());
         checkAgainstOthers(tx, service);
         tx.create('service', service);
         return service;
@@ -64,6 +66,7 @@ export function serviceControl({ store, localRoutes, quarantine, now = Date.now 
         else replaceSpec(tx, service, accept(tx, spec, service.spec), version);
         if (isJob(service))
           planJob(tx, service, now(), { before: tx.get('service', id), isRollback: rollback === 'previous' });
+        checkHttps(tx, service, tx.get('service', id), now());
         checkAgainstOthers(tx, service, tx.get('service', id));
         tx.update('service', service);
         return service;
@@ -154,7 +157,6 @@ function rollBack(service: Service, now: number): void {
 function checkAgainstOthers(tx: ReadTransaction, service: Service, before?: Service): void {
   const noEndpoint = create(EndpointSpecSchema);
   const endpoint = service.spec?.endpoint ?? noEndpoint;
-  checkHttps(tx, service, before);
   if (!before || !equals(EndpointSpecSchema, endpoint, before.spec?.endpoint ?? noEndpoint))
     checkPorts(service, tx.list('service'));
   checkReferencedObjects(tx, service);

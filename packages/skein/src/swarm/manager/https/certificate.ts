@@ -11,6 +11,8 @@ export interface Certificate {
   /** Milliseconds since the epoch. */
   readonly from: number;
   readonly until: number;
+  /** Another certificate has signed it, and the text does not have that one. */
+  readonly lacksIssuer: boolean;
   covers(name: string): boolean;
   /** The names in the certificate, for messages. */
   readonly names: string;
@@ -31,19 +33,19 @@ export function readCertificate(text: string): Certificate | string {
     const leaf = chain.find((each) => each.checkPrivateKey(privateKey));
     if (leaf === undefined) return 'the key does not belong to the certificate';
     const pem = [leaf, ...chain.filter((each) => each !== leaf)].join('');
-    return describe(leaf, pem + privateKey.export({ type: 'pkcs8', format: 'pem' }));
+    const lacksIssuer = !chain.some(({ subject }) => subject === leaf.issuer);
+    return { ...describe(leaf), lacksIssuer, pem: pem + privateKey.export({ type: 'pkcs8', format: 'pem' }) };
   } catch (error) {
     return `a certificate or the key is damaged: ${errorText(error)}`;
   }
 }
 
-function describe(leaf: X509Certificate, pem: string): Certificate {
+function describe(leaf: X509Certificate): Omit<Certificate, 'pem' | 'lacksIssuer'> {
   const names = (leaf.subjectAltName ?? '')
     .split(', ')
     .flatMap((each) => /^DNS:(.*)/.exec(each)?.[1]?.toLowerCase() ?? []);
   const issuer = leaf.issuer ?? '';
   return {
-    pem,
     issuer: /^O=(.*)$/m.exec(issuer)?.[1] ?? /^CN=(.*)$/m.exec(issuer)?.[1] ?? '',
     from: leaf.validFromDate.getTime(),
     until: leaf.validToDate.getTime(),

@@ -1,10 +1,10 @@
 /** https: the leader's part of the label skein.https: the proxy's service, its configuration, and the certificates. */
 export { ProxyFeed } from './feed.ts';
 export { Issuer, orderedNames } from './issuer.ts';
-export { findProxy, isProxy, ProxyKeeper, reconcileProxy } from './proxy.ts';
+export { findProxy, ProxyKeeper, reconcileProxy } from './proxy.ts';
 export { changeRecord, recordOf, thumbprintOf } from './records.ts';
 export { allowedAt } from './schedule.ts';
 export { checkSettings, settingsOf } from './settings.ts';
-export { isBackend, readSite, routesOf } from './sites.ts';
+export { readSite, routesOf } from './sites.ts';
 export { httpsStatus } from './status.ts';
 export type { HttpProxies } from './types.ts';

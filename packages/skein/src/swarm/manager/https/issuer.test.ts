@@ -10,7 +10,7 @@ import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 import { proxyConfigOf } from './feed.ts';
 import { Issuer } from './issuer.ts';
 import { recordedNames } from './records.ts';
-import { describe } from './status.ts';
+import { describeHttps } from './status.ts';
 import { Refusal } from './types.ts';
 
 const [minuteMs, hourMs] = [60_000, 3_600_000];
@@ -51,7 +51,7 @@ class Swarm implements AsyncDisposable {
   }
 
   get certificate() {
-    const { Routes } = this.cluster.store.view((tx) => describe(tx, new Map(), this.clock.date()));
+    const { Routes } = this.cluster.store.view((tx) => describeHttps(tx, new Map(), this.clock.date()));
     return Routes[0]?.Certificate ?? assert.fail('no route');
   }
 

@@ -165,7 +165,12 @@ export class Issuer implements LoopTask, AsyncDisposable {
     logger.info({ name, until }, 'got a certificate');
     if (store.view((tx) => nextOrderAt(recordOf(tx, name), settings)) > now) return;
     const text = `the new certificate ends at ${until}, and is due already: check the clock of the leader`;
-    this.#fail(name, settings, { text, retryAfterMs: now + wrongClockPauseMs }, true);
+    this.#fail(
+      name,
+      settings,
+      { text, retryAfterMs: now + Math.min(wrongClockPauseMs, certificate.until - certificate.from) },
+      true,
+    );
   }
 
   /** @param endsOrder false if the next attempt should continue the order. */

@@ -1,8 +1,9 @@
 /** The label skein.https in the control, the allocator and the proxies' configuration. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { create } from '@bufbuild/protobuf';
+import { clone, create } from '@bufbuild/protobuf';
 import { compileRules, decide } from '../../../base/policy/index.ts';
+import { ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   ConfigSpecSchema,
   EndpointSpec_ResolutionMode,
@@ -13,6 +14,7 @@ import {
 import {
   ConfigReferenceSchema,
   ManagerStatusSchema,
+  PlacementSchema,
   SecretReferenceSchema,
   TaskState,
   UpdateConfig_FailureAction,
@@ -23,7 +25,7 @@ import { certificateFor, dayMs } from '../testing/authority.ts';
 import { serviceSpec, setImage, TestCluster, withoutFeatures } from '../testing/cluster.ts';
 import { ProxyFeed, proxyConfigOf } from './feed.ts';
 import { newKey } from './records.ts';
-import { describe } from './status.ts';
+import { describeHttps } from './status.ts';
 
 type Change = (spec: ServiceSpec) => void;
 
@@ -131,7 +133,7 @@ test('an automatic rollback takes no name back from another service', async () =
     configOf(cluster).routes.map(({ serviceId }) => serviceId),
     [b],
   );
-  const { Routes } = cluster.store.view((tx) => describe(tx, new Map(), 0));
+  const { Routes } = cluster.store.view((tx) => describeHttps(tx, new Map(), 0));
   assert.match(Routes.find(({ Service }) => Service === 'a')?.Problem ?? '', /a.example.com belongs to service b/);
 });
 
@@ -159,6 +161,10 @@ test('mistakes are refused with both parties named, and change nothing', async (
     [/orders no certificate for \*.example.com/, serving('*.example.com:80')],
     [/no effect without skein.https/, labelled({ 'skein.https.snippet': 'x' })],
     [/the service has no config "x"/, own, labelled({ 'skein.https.snippet': 'x' })],
+    [
+      /no effect on a container/,
+      (spec) => Object.assign(containerOf(spec).labels, { 'skein.https': 'b.example.com:80' }),
+    ],
     [/endpoint mode dnsrr/, own, dnsrr],
     [/in the network "host"/, own, attached('host')],
     [/cannot be attached to the network skein-https/, attached('skein-https')],
@@ -216,7 +222,10 @@ test("neither a stack nor a service's own policy opens the proxy's network", asy
 test("a user's certificate is checked, and reaches the proxy in its order", async () => {
   await using cluster = new TestCluster();
   const [key, otherKey] = [newKey(), newKey()];
-  const [leaf, issuer] = [certificateFor(key, ['*.example.com'], 0, dayMs), certificateFor(otherKey, ['ca'], 0, dayMs)];
+  const [leaf, issuer] = [
+    certificateFor(key, ['*.example.com'], 0, cluster.clock.date() + dayMs),
+    certificateFor(otherKey, ['ca'], 0, dayMs),
+  ];
   const chain = withSecret(cluster, 'chain', `\uFEFFBag Attributes\n${issuer}${leaf}`.replaceAll('\n', '\r\n'));
   const [own, other] = [withSecret(cluster, 'key', key), withSecret(cluster, 'other', newKey())];
   const using = (value: string, name = 'a.example.com') =>
@@ -226,8 +235,13 @@ test("a user's certificate is checked, and reaches the proxy in its order", asyn
   assert.throws(() => using('chain,other'), /the key does not belong to the certificate/);
   assert.throws(() => using('chain,missing'), /the service has no secret "missing"/);
   assert.throws(() => using('chain,key', 'a.b.example.com'), /is for \*.example.com, and not for a.b.example.com/);
-  using('key, chain', '*.example.com');
+  const id = using('key, chain', '*.example.com');
   assert.deepEqual(configOf(cluster).certificates, { '*.example.com': leaf + issuer + key });
+  const expired = withSecret(cluster, 'old', certificateFor(key, ['*.example.com'], 0, dayMs));
+  const replace: Change = (spec) => [expired(spec), labelled({ 'skein.https.certificate': 'key, old' })(spec)];
+  assert.throws(() => cluster.update(id, replace), /valid only from 1970-01-01/);
+  cluster.clock.advance(2 * dayMs);
+  cluster.update(id, (spec) => setImage(spec, 'ubuntu:2'));
 });
 
 test('a service whose snippet is gone keeps its path closed', async () => {
@@ -246,4 +260,31 @@ test('a service whose snippet is gone keeps its path closed', async () => {
     configOf(cluster).routes.map(({ path, address }) => [path, address]),
     [['/admin', '']],
   );
+});
+
+test("the proxy's constraints outlast a time without applications", async () => {
+  await using cluster = new TestCluster();
+  cluster.addNode('n2');
+  const a = deploy(cluster, 'a', serving('a.example.com:80'));
+  cluster.update(cluster.control.findService('skein-https').id, ({ task }) =>
+    Object.assign(task ?? {}, { placement: create(PlacementSchema, { constraints: ['node.id==n1'] }) }),
+  );
+  cluster.control.removeService(a);
+  cluster.run(30_000);
+  deploy(cluster, 'b', serving('a.example.com:80'));
+  assert.deepEqual(
+    cluster.running(cluster.control.findService('skein-https').id).map(({ nodeId }) => nodeId),
+    ['n1'],
+  );
+});
+
+test('a label of that name from an earlier release blocks no update, and starts no proxy', async () => {
+  await using cluster = new TestCluster();
+  const id = deploy(cluster, 'a');
+  const stored = clone(ServiceSchema, cluster.service(id));
+  serving('true')(stored.spec ?? assert.fail());
+  cluster.store.update((tx) => tx.update('service', stored));
+  cluster.update(id, (spec) => setImage(spec, 'ubuntu:2'));
+  cluster.run(30_000);
+  assert.deepEqual(names(cluster, 'service'), ['a']);
 });

@@ -3,9 +3,16 @@ import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import { newObjectId, RpcError } from '../../../base/index.ts';
 import { proxyName, proxyPorts, skeinLabels } from '../../../base/labels/index.ts';
-import { NetworkSchema, type Service, ServiceSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  HttpsSettingsSchema,
+  NetworkSchema,
+  type Service,
+  ServiceSchema,
+  type Task,
+} from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type ContainerSpec,
+  ContainerSpecSchema,
   type ServiceSpec,
   ServiceSpecSchema,
   TaskSpec_HttpsPart,
@@ -20,7 +27,7 @@ import { addressPools, allocateNetwork, isProxyNetwork, type NetworkAllocationOp
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive } from '../tasks.ts';
 import { ensureAccountKey } from './records.ts';
-import { settingsOf } from './settings.ts';
+import { type Settings, settingsOf } from './settings.ts';
 import { isBackend } from './sites.ts';
 
 /** Each node takes two addresses, so the usual 254 would not suffice for a few hundred nodes. */
@@ -70,6 +77,29 @@ function proxySpec({ image, imagePin }: ContainerSpec): ServiceSpec {
   });
 }
 
+/** A constraint may keep the keys off some nodes, so it has to outlast the renaming of the only application. */
+function nextSpec({ image, formerProxy }: Settings): ServiceSpec {
+  const spec = proxySpec(image);
+  if (formerProxy?.task === undefined || spec.task === undefined) return spec;
+  const { annotations, endpoint } = formerProxy;
+  const { placement, resources, logDriver, runtime } = formerProxy.task;
+  if (runtime.case === 'container' && runtime.value.image === image.image && spec.task.runtime.case === 'container')
+    spec.task.runtime.value.pullOptions = runtime.value.pullOptions;
+  return { ...spec, annotations, endpoint, task: { ...spec.task, placement, resources, logDriver } };
+}
+
+function removeProxy(tx: WriteTransaction, { id, spec: formerProxy }: Service): void {
+  tx.delete('service', id);
+  const [cluster] = tx.list('cluster');
+  const runtime = formerProxy?.task?.runtime;
+  if (cluster === undefined || runtime?.case !== 'container') return;
+  const https = cluster.https ?? create(HttpsSettingsSchema);
+  // An image in the settings may have failed, and the proxy has then rolled back to one that works.
+  const image =
+    https.image && create(ContainerSpecSchema, { image: runtime.value.image, imagePin: runtime.value.imagePin });
+  tx.update('cluster', { ...cluster, https: { ...https, image, formerProxy } });
+}
+
 /** @param check refuses to create the proxy. @throws RpcError if the proxy is needed, and cannot exist. */
 export function reconcileProxy(
   tx: WriteTransaction,
@@ -79,7 +109,7 @@ export function reconcileProxy(
   const proxy = findProxy(tx);
   const network = tx.findByName('network', proxyName);
   if (!tx.list('service').some(isBackend)) {
-    if (proxy) tx.delete('service', proxy.id);
+    if (proxy) removeProxy(tx, proxy);
     // An update that removes the label may still roll back.
     if (network && isProxyNetwork(network) && !tx.onNetwork('task', network.id).some(isAlive))
       tx.delete('network', network.id);
@@ -91,10 +121,7 @@ export function reconcileProxy(
   if (tx.findByName('service', proxyName)) throw nameTaken('service');
   check(tx);
   ensureAccountKey(tx);
-  tx.create(
-    'service',
-    create(ServiceSchema, { id: newObjectId(), spec: proxySpec(settingsOf(tx).image), specVersion: {} }),
-  );
+  tx.create('service', create(ServiceSchema, { id: newObjectId(), spec: nextSpec(settingsOf(tx)), specVersion: {} }));
 }
 
 const nameTaken = (kind: string): RpcError =>

@@ -33,12 +33,12 @@ export async function httpsStatus(
     nodes.map(async (node) => [node, await askProxy(queries, node.id, signal).catch(errorText)] as const),
   );
   signal.throwIfAborted();
-  return store.view((tx) => describe(tx, new Map(answers), Date.now()));
+  return store.view((tx) => describeHttps(tx, new Map(answers), Date.now()));
 }
 
 const isAsked = (node: Node): boolean => node.status?.state !== NodeStatus_State.DOWN && hasFeature(node, 'https');
 
-export function describe(tx: ReadTransaction, answers: ReadonlyMap<Node, Answer>, now: number): HttpsStatus {
+export function describeHttps(tx: ReadTransaction, answers: ReadonlyMap<Node, Answer>, now: number): HttpsStatus {
   const { authority, authorityRoot, contact, image } = settingsOf(tx);
   const claims = claimsOf(tx);
   const names = namesOf(claims);
@@ -52,7 +52,7 @@ export function describe(tx: ReadTransaction, answers: ReadonlyMap<Node, Answer>
       ...{ Name: name, Path: path, Port: port, Service: nameOf(service), ServiceID: service.id },
       Stack: labelsOf(service)[stackLabel] ?? '',
       Certificate: certificateOf(tx, name, names.get(name), now),
-      Problem: problemOf(claim, current),
+      Problem: problemOf(tx, claim, current),
       ...(listening && { Listening: listening }),
     };
   });
@@ -79,11 +79,27 @@ function idleClaims(tx: ReadTransaction): Claim[] {
   });
 }
 
-function problemOf(claim: Claim, reports: readonly ProxyReport[]): string {
+function problemOf(tx: ReadTransaction, claim: Claim, reports: readonly ProxyReport[]): string {
   const { holder, site, service } = claim;
   if (holder) return `${addressOf(claim)} belongs to service ${nameOf(holder)}: remove it from one of the labels`;
   const refusal = reports.flatMap(({ refusedSnippets }) => refusedSnippets[service.id] ?? [])[0];
-  return site.problem ?? (refusal ? `Caddy refuses the snippet: ${refusal}. Correct the config, and deploy again` : '');
+  if (refusal) return `Caddy refuses the snippet: ${refusal}. Correct the config, and deploy again`;
+  const unknown = upstreamsIn(site.snippet ?? '').find((name) => !isBackendName(tx, name));
+  if (unknown === undefined) return site.problem ?? '';
+  return `the snippet sends requests to ${unknown}, which the proxy does not reach: use the full name of a service with the label, such as ${nameOf(service)}, or leave that directive out`;
+}
+
+/** @returns the servers of a snippet that cannot be outside of the swarm. Caddy accepts any name, and fails each request. */
+const upstreamsIn = (snippet: string): string[] =>
+  [
+    ...snippet.matchAll(
+      /^\s*(?:reverse_proxy|forward_auth)[ \t]+(?:[@/*]\S*[ \t]+)?(?:\w+:\/\/)?([\w-]+|127\.0\.0\.1)(?::\d+)?(?=\s|$)/gm,
+    ),
+  ].map(([, name = '']) => name);
+
+function isBackendName(tx: ReadTransaction, name: string): boolean {
+  const service = tx.findByName('service', name);
+  return service !== undefined && isBackend(service);
 }
 
 /** @returns the addresses on which the service's tasks listen, if none of them takes connections to the port. */
