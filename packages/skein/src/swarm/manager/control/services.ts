@@ -1,6 +1,7 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
+import { proxyPorts } from '../../../base/labels/index.ts';
 import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -184,9 +185,10 @@ export function checkPorts(service: Service, others: readonly Service[]): void {
   const keyOf = ({ protocol, publishedPort }: PortConfig) => `${protocol}/${publishedPort}`;
   const byKey = new Map(wanted.map((port) => [keyOf(port), port]));
   for (const other of others) {
-    // `checkClaims` knows whether the proxy keeps its ports.
-    if (other.id === service.id || isProxy(other)) continue;
+    if (other.id === service.id) continue;
     for (const held of [...allPorts(other.spec?.endpoint), ...allPorts(other.endpoint)]) {
+      // `checkClaims` knows whether the proxy keeps these ports.
+      if (isProxy(other) && proxyPorts.includes(held.publishedPort)) continue;
       const clash = byKey.get(keyOf(held));
       if (clash && (isIngressPort(clash) || isIngressPort(held)))
         throw rpcInvalid(

@@ -108,7 +108,7 @@ export class Issuer implements LoopTask, AsyncDisposable {
         );
       } catch (error) {
         if (this.#closing.signal.aborted) return;
-        this.#fail(name, settings, setbackOf(error, settings, clock.date()), error instanceof Refusal && error.isFinal);
+        this.#fail(name, settings, setbackOf(error, settings, clock.date()));
       }
     });
     for (const result of await Promise.allSettled(attempts)) {
@@ -142,13 +142,7 @@ export class Issuer implements LoopTask, AsyncDisposable {
       const { chain, invalid, submit } = await authority.advance(order);
       signal.throwIfAborted();
       if (chain !== undefined) return this.#keep(name, order, chain, settings);
-      if (invalid !== undefined)
-        return this.#fail(
-          name,
-          settings,
-          { text: `the authority could not reach ${name}: ${invalid}`, isValidation: true },
-          true,
-        );
+      if (invalid !== undefined) return this.#fail(name, settings, failedValidation(name, invalid));
       if (submit && !isSubmitted) await submit();
       isSubmitted ||= submit !== undefined;
       await delay(clock, pauseMs, signal);
@@ -165,20 +159,15 @@ export class Issuer implements LoopTask, AsyncDisposable {
     logger.info({ name, until }, 'got a certificate');
     if (store.view((tx) => nextOrderAt(recordOf(tx, name), settings)) > now) return;
     const text = `the new certificate ends at ${until}, and is due already: check the clock of the leader`;
-    this.#fail(
-      name,
-      settings,
-      { text, retryAfterMs: now + Math.min(wrongClockPauseMs, certificate.until - certificate.from) },
-      true,
-    );
+    const pauseMs = Math.min(wrongClockPauseMs, certificate.until - certificate.from);
+    this.#fail(name, settings, { text, retryAfterMs: now + pauseMs });
   }
 
-  /** @param endsOrder false if the next attempt should continue the order. */
-  #fail(name: string, settings: Settings, setback: Setback, endsOrder: boolean): void {
+  #fail(name: string, settings: Settings, setback: Setback): void {
     const { store, clock, logger } = this.#options;
     logger.warn({ name, error: setback.text }, 'could not get a certificate');
     const failure = store.view((tx) => failureAfter(recordOf(tx, name), settings, setback, clock.date()));
-    this.#change(name, { failure, isRequested: false, ...(endsOrder && { order: undefined }) });
+    this.#change(name, { failure, isRequested: false, ...(setback.endsOrder && { order: undefined }) });
   }
 
   #change(name: string, change: Partial<NameRecord>): void {
@@ -195,10 +184,24 @@ const hasProxy = (tx: ReadTransaction): boolean => {
   return proxy !== undefined && tx.tasksByService(proxy.id).some(isServing);
 };
 
+const failedValidation = (name: string, why: string): Setback => ({
+  text: `the authority could not reach ${name}: ${why}`,
+  isValidation: true,
+  endsOrder: true,
+});
+
 function setbackOf(error: unknown, { authority }: Settings, now: number): Setback {
   if (error instanceof Refusal)
-    return { text: error.message, ...(error.retryMs !== undefined && { retryAfterMs: now + error.retryMs }) };
+    return {
+      text: error.message,
+      endsOrder: error.isFinal,
+      ...(error.retryMs !== undefined && { retryAfterMs: now + error.retryMs }),
+    };
   // `fetch` only says that it has failed.
   const cause = error instanceof TypeError && error.cause ? error.cause : error;
-  return { text: `the leader could not use the authority ${authority}: ${errorText(cause)}` };
+  const text = errorText(cause).replace(
+    /; if the root CA .*/,
+    '. If it has a root of its own, set --https-authority-root',
+  );
+  return { text: `the leader could not use the authority ${authority}: ${text}` };
 }

@@ -59,8 +59,12 @@ function proxySpec({ image, imagePin }: ContainerSpec): ServiceSpec {
     capabilityDrop: ['ALL'],
     capabilityAdd: ['CAP_NET_BIND_SERVICE'],
     privileges: { noNewPrivileges: true },
-    // A reload closes the listening sockets. With this, the new ones get their waiting connections.
-    sysctls: { 'net.ipv4.tcp_migrate_req': '1' },
+    sysctls: {
+      // A reload closes the listening sockets. With this, the new ones get their waiting connections.
+      'net.ipv4.tcp_migrate_req': '1',
+      // Each request takes a local port, which would otherwise rest for a minute.
+      'net.ipv4.tcp_tw_reuse': '1',
+    },
     // An image's own check would ask for a configuration that it does not have.
     healthcheck: { test: ['NONE'] },
   };

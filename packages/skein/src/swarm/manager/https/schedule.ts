@@ -60,6 +60,8 @@ export interface Setback {
   readonly text: string;
   /** The authority has tried to reach the name in vain. */
   readonly isValidation?: boolean;
+  /** Otherwise, the next attempt continues the order. */
+  readonly endsOrder?: boolean;
   /** The time that the authority has named for the next order. */
   readonly retryAfterMs?: number;
 }

@@ -1,4 +1,5 @@
 /** Reads from the labels of services what the proxy serves. A site is one service with the label skein.https. */
+import { decodeText, errorText } from '../../../base/index.ts';
 import {
   addressOf,
   invalidLabel,
@@ -73,11 +74,14 @@ function contentOf(
         `the service has no ${kind} ${quoted(name)}: add it with --${kind}, or under "${kind}s" in the stack file`,
       );
     if (object.spec.templating) return refuse(`the ${kind} ${quoted(name)} is a template: use a plain one`);
-    texts.push(
-      Buffer.from(object.spec.data)
-        .toString()
-        .replace(/^\uFEFF/, ''),
-    );
+    try {
+      // The syntax of both kinds is ASCII, so a guessed encoding needs no warning.
+      texts.push(decodeText(Buffer.from(object.spec.data), () => {}));
+    } catch (error) {
+      return refuse(
+        `the ${kind} ${quoted(name)} is not text${kind === 'secret' ? ' in PEM format' : ''}: ${errorText(error)}`,
+      );
+    }
   }
   const text = texts.join('\n');
   return Buffer.byteLength(text) > mostBytes
