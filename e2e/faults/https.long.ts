@@ -26,9 +26,15 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     skein(`service create -q --name ${name} -e NAME=${name} --label skein.https=${nameOf(name)}:8080 ${rest}`);
   const isServed = async (name: string, host: string) =>
     (await internet.curl(`https://${nameOf(name)}`, host, '-f')).exitCode === 0;
+  const untilCurrent = () =>
+    until('all proxies are current', async () => !/outdated|unknown/.test(await skein('https inspect')));
   const proxies = () => skein('service ps -q skein-https');
   /** Asks these nodes for `web` during the action, and keeps WebSockets to `chat`. */
-  const visiting = async (nodes: readonly string[], action: () => Promise<unknown>): Promise<Visits> => {
+  const visiting = async (
+    nodes: readonly string[],
+    pace: 'steady' | 'hasty',
+    action: () => Promise<unknown>,
+  ): Promise<Visits> => {
     const program = [
       process.execPath,
       join(import.meta.dirname, '../support/https/visitors.ts'),
@@ -36,6 +42,7 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     ];
     const visitors = cluster.start('outside', [
       ...program,
+      pace,
       nameOf('web'),
       nameOf('chat'),
       ...nodes.map((each) => internet.addressOf(each)),
@@ -49,8 +56,8 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     t.diagnostic(JSON.stringify(visits.results));
     return visits;
   };
-  const undisturbed: typeof visiting = async (nodes, action) => {
-    const visits = await visiting(nodes, action);
+  const undisturbed = async (nodes: readonly string[], action: () => Promise<unknown>): Promise<Visits> => {
+    const visits = await visiting(nodes, 'steady', action);
     assert.deepEqual([Object.keys(visits.results), visits.openSockets], [['200'], nodes.length]);
     return visits;
   };
@@ -78,7 +85,7 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     });
 
   await t.test('30 updates of one replica and five renewals fail no request, and close no WebSocket', async () => {
-    await until('all proxies are current', async () => !/outdated|unknown/.test(await skein('https inspect')));
+    await untilCurrent();
     const before = internet.issued;
     const { serials } = await undisturbed(hosts, async () => {
       for (let round = 0; round < 30; round++) {
@@ -94,7 +101,7 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     assert.equal(await proxies(), firstProxies);
   });
 
-  await t.test('another application comes and goes, and the WebSockets stay open', async (context) => {
+  await t.test('another application comes, changes and goes, and no new connection fails', async (context) => {
     const connect = `openssl s_client -quiet -connect ${internet.addressOf('node1')}:443 -servername ${nameOf('web')}`;
     const [go, request] = [internet.at('go'), String.raw`GET / HTTP/1.0\r\nHost: ${nameOf('web')}\r\n\r\n`];
     const early = cluster.start('outside', [
@@ -103,15 +110,20 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
       `{ until [ -e ${go} ]; do sleep 0.1; done; printf '${request}'; } | ${connect}`,
     ]);
     await until('it has connected', () => early.stderrSoFar().includes('verify'));
-    const { openSockets } = await visiting(hosts, async () => {
+    const { results, openSockets } = await visiting(hosts, 'hasty', async () => {
       await create(longWord, 'app');
+      for (let path = 0; path < 10; path++)
+        await skein(
+          `service update -q --label-add skein.https=${nameOf(longWord)}/${path}:8080 --update-monitor 1s ${longWord}`,
+        );
       await skein(`service rm ${longWord}`);
+      await untilCurrent();
     });
     writeFileSync(go, '');
     const { stdout } = await early.finished;
-    assert.equal(openSockets, hosts.length);
+    assert.deepEqual([Object.keys(results), openSockets], [['200'], hosts.length]);
     const todo = 'A reload of Caddy closes the HTTP/1.1 connections that have not sent their request';
-    await context.test('a connection from before the change gets its answer', { todo }, () =>
+    await context.test('a connection that was silent since before the change gets its answer', { todo }, () =>
       assert.match(stdout, / 200 /),
     );
   });

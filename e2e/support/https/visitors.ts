@@ -1,6 +1,7 @@
 /**
- * Clients that never retry: `node visitors.ts ROOT NAME SOCKET_NAME ADDRESS…`. Until SIGTERM, it asks each address for NAME over a new
+ * Clients that never retry: `node visitors.ts ROOT PACE NAME SOCKET_NAME ADDRESS…`. Until SIGTERM, it asks each address for NAME over a new
  * connection and over a kept one, and keeps a WebSocket to SOCKET_NAME open there. Then it prints a Visits.
+ * The pace `steady` is ten requests a second on each. `hasty` only opens new connections, without a pause.
  */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -20,7 +21,13 @@ export interface Visits {
 
 export const visitingNotice = 'visiting';
 
-async function visit(root: string, name: string, socketName: string, addresses: string[]): Promise<Visits> {
+async function visit(
+  root: string,
+  pace: string,
+  name: string,
+  socketName: string,
+  addresses: string[],
+): Promise<Visits> {
   const common = { ca: readFileSync(root), timeout: 60_000 };
   const results: Record<string, number> = {};
   const serials = new Map(addresses.map((address) => [address, new Set<string>()]));
@@ -46,12 +53,13 @@ async function visit(root: string, name: string, socketName: string, addresses: 
   const sockets = await Promise.all(addresses.map(open));
   console.error(visitingNotice);
   const repeat = async (host: string, agent: Agent | false): Promise<void> => {
-    for (; !stopped.signal.aborted; await sleep(100)) {
+    for (; !stopped.signal.aborted; await sleep(pace === 'hasty' ? 0 : 100)) {
       const result = await ask(host, agent);
       results[result] = (results[result] ?? 0) + 1;
     }
   };
-  await Promise.all(addresses.flatMap((host) => [repeat(host, false), repeat(host, new Agent({ keepAlive: true }))]));
+  const secondAgent = () => pace !== 'hasty' && new Agent({ keepAlive: true });
+  await Promise.all(addresses.flatMap((host) => [repeat(host, false), repeat(host, secondAgent())]));
   const echoes = async (socket: Duplex): Promise<boolean> => {
     if (!socket.writable) return false;
     socket.write('hello\n');
@@ -62,6 +70,6 @@ async function visit(root: string, name: string, socketName: string, addresses: 
 }
 
 if (import.meta.main) {
-  const [root = '', name = '', socketName = '', ...addresses] = process.argv.slice(2);
-  process.stdout.write(JSON.stringify(await visit(root, name, socketName, addresses)), () => process.exit());
+  const [root = '', pace = '', name = '', socketName = '', ...addresses] = process.argv.slice(2);
+  process.stdout.write(JSON.stringify(await visit(root, pace, name, socketName, addresses)), () => process.exit());
 }

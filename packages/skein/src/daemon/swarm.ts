@@ -16,7 +16,7 @@ import { type HostExecutorFactory, openSwarmNode, type SwarmNode } from '../swar
 import { NodeVolumes } from '../swarm/rpc/index.ts';
 import { serveExecs, TaskExecs } from '../tasks/exec/index.ts';
 import { Attachments, ContainerExecutor, notePresentDisks, parseGenericResource } from '../tasks/executor/index.ts';
-import { caddyIn, NodeProxy, ProxyFiles, serveProxy } from '../tasks/https/index.ts';
+import { caddyIn, NodeProxy, ProxyFiles, ReloadGate, serveProxy } from '../tasks/https/index.ts';
 import { ClusterPulls, ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
@@ -104,6 +104,7 @@ export async function openSwarm(
     new NodeProxy({
       files: new ProxyFiles(join(daemon.paths.execRoot, 'https')),
       run: caddyIn(runtime.execs),
+      gate: new ReloadGate(network, systemClock),
       clock: systemClock,
       logger: log('https'),
     }),

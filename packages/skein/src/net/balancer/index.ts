@@ -21,3 +21,4 @@ export { portKey } from './services/service-table.ts';
 export { forgetFlows } from './tables/flows.ts';
 export type { Publication } from './tables/tables.ts';
 export type * from './types.ts';
+export { dropRequests } from './waiting/timed-table.ts';

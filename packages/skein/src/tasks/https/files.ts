@@ -21,10 +21,12 @@ export class ProxyFiles {
     for (const folder of ['', ...folders]) makePrivateDirectory(join(this.path, folder));
   }
 
-  /** Replaces the file at once, because a handshake may read it at any time. */
-  async write(file: string, text: string): Promise<void> {
+  /** Replaces the file at once, because a handshake may read it at any time. @returns whether it has changed. */
+  async write(file: string, text: string): Promise<boolean> {
     const path = join(this.path, file);
-    if ((await readFile(path, 'utf8').catch(ifCode('ENOENT'))) !== text) writeCache(path, text);
+    if ((await readFile(path, 'utf8').catch(ifCode('ENOENT'))) === text) return false;
+    writeCache(path, text);
+    return true;
   }
 
   /** Removes the other certificates and snippets. The directory stays, because a container may have mounted it. */

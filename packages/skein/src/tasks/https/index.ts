@@ -2,4 +2,5 @@
 export { caddyIn } from './caddy.ts';
 export { ProxyFiles } from './files.ts';
 export { NodeProxy } from './node-proxy.ts';
+export { ReloadGate } from './reload-gate.ts';
 export { serveProxy } from './server.ts';

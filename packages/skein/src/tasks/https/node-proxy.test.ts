@@ -25,7 +25,13 @@ async function startProxy() {
     return '';
   };
   const proxy = parts.use(
-    new NodeProxy({ files: new ProxyFiles(path), run, clock: systemClock, logger: silentLogger() }),
+    new NodeProxy({
+      files: new ProxyFiles(path),
+      run,
+      gate: { around: (_id, reload) => reload() },
+      clock: systemClock,
+      logger: silentLogger(),
+    }),
   );
   let version = 0;
   const send = (change: { snippets?: Record<string, string>; certificates?: Record<string, string> }): void => {

@@ -18,6 +18,7 @@ import type { ProxyHost } from '../executor/index.ts';
 import type { RunCaddy } from './caddy.ts';
 import { caddyfile, certificateFile, mountPoint, type SnippetFiles } from './caddyfile.ts';
 import { type ProxyFiles, snippetFile } from './files.ts';
+import type { ReloadGate } from './reload-gate.ts';
 
 /** For Caddy to open its admin socket. */
 const startMs = 30_000;
@@ -26,12 +27,15 @@ const startPollMs = 200;
 export interface NodeProxyOptions {
   readonly files: ProxyFiles;
   readonly run: RunCaddy;
+  readonly gate: Pick<ReloadGate, 'around'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** The state of one container. Two run at once during an update of the proxy, and may have different versions of Caddy. */
 interface Loaded {
+  /** It gets connections. */
+  isServing: boolean;
   /** Empty until this daemon has loaded a configuration. */
   version: string;
   /** The Caddyfile with all snippets. Certificates are not in it. */
@@ -81,7 +85,7 @@ export class NodeProxy implements ProxyHost, Disposable {
   }
 
   adopt(containerId: string): void {
-    this.#stateOf(containerId);
+    this.#stateOf(containerId).isServing = true;
     this.#applyAfter(0);
   }
 
@@ -111,7 +115,7 @@ export class NodeProxy implements ProxyHost, Disposable {
       const route = { name: 'example.invalid', path: '', serviceId: 'checked', address: '192.0.2.1', port: 80 };
       await this.#options.files.write(snippetFile(snippet), snippet);
       const text = caddyfile({ routes: [route], thumbprint: '' }, new Map([[route.serviceId, snippetFile(snippet)]]));
-      return await this.#run(containerId, 'validate', text);
+      return await this.#validate(containerId, text);
     });
   }
 
@@ -121,7 +125,14 @@ export class NodeProxy implements ProxyHost, Disposable {
   }
 
   #stateOf(containerId: string): Loaded {
-    const empty = { version: '', wanted: '', accepted: new Set<string>(), refusedSnippets: {}, error: '' };
+    const empty = {
+      isServing: false,
+      version: '',
+      wanted: '',
+      accepted: new Set<string>(),
+      refusedSnippets: {},
+      error: '',
+    };
     const loaded = this.#containers.get(containerId) ?? empty;
     this.#containers.set(containerId, loaded);
     return loaded;
@@ -170,10 +181,10 @@ export class NodeProxy implements ProxyHost, Disposable {
     const wanted = caddyfile(config, all);
     if (wanted === loaded.wanted) return;
     let refused = new Map<string, string>();
-    let error = await this.#run(containerId, 'reload', wanted);
+    let error = await this.#reload(containerId, loaded, wanted);
     if (error !== '' && all.size > 0) {
       refused = await this.#refusedSnippets(containerId, config, all, loaded.accepted);
-      if (refused.size > 0) error = await this.#run(containerId, 'reload', caddyfile(config, closing(all, refused)));
+      if (refused.size > 0) error = await this.#reload(containerId, loaded, caddyfile(config, closing(all, refused)));
     }
     if (error !== '') throw new Error(error);
     const accepted = new Set([...all].flatMap(([serviceId, file]) => (refused.has(serviceId) ? [] : file)));
@@ -189,7 +200,7 @@ export class NodeProxy implements ProxyHost, Disposable {
   ): Promise<Map<string, string>> {
     const inOrder = [...all].sort(([, a], [, b]) => Number(accepted.has(b)) - Number(accepted.has(a)));
     const closed = new Map(inOrder.map(([serviceId]) => [serviceId, '']));
-    const validate = () => this.#run(containerId, 'validate', caddyfile(config, closing(all, closed)));
+    const validate = () => this.#validate(containerId, caddyfile(config, closing(all, closed)));
     // Then no snippet is at fault.
     if ((await validate()) !== '') return new Map();
     for (const [serviceId] of inOrder) {
@@ -200,10 +211,18 @@ export class NodeProxy implements ProxyHost, Disposable {
     return closed;
   }
 
-  async #run(containerId: string, verb: 'reload' | 'validate', text: string): Promise<string> {
-    const file = verb === 'reload' ? 'Caddyfile' : 'trial';
-    await this.#options.files.write(file, text);
-    return await this.#options.run(containerId, verb, file, this.#closing.signal);
+  async #reload(containerId: string, { isServing }: Loaded, text: string): Promise<string> {
+    const { files, run, gate } = this.#options;
+    const { signal } = this.#closing;
+    const reload = () => run(containerId, 'reload', 'Caddyfile', signal);
+    // Caddy ignores a configuration that it has already, as after a restart of the daemon.
+    const isNew = await files.write('Caddyfile', text);
+    return await (isServing && isNew ? gate.around(containerId, reload, signal) : reload());
+  }
+
+  async #validate(containerId: string, text: string): Promise<string> {
+    await this.#options.files.write('trial', text);
+    return await this.#options.run(containerId, 'validate', 'trial', this.#closing.signal);
   }
 }
 

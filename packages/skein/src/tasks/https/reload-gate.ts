@@ -1,0 +1,45 @@
+/**
+ * Lets new connections wait while Caddy reloads, which closes those that have not sent their request. The kernel drops their
+ * first packet, and their clients repeat it after a second.
+ */
+import { NetworkNamespace } from '@skein/netlink';
+import { type Clock, delay } from '../../base/index.ts';
+import { proxyPorts } from '../../base/labels/index.ts';
+import { dropRequests } from '../../net/balancer/index.ts';
+import type { ContainerNetwork } from '../../net/sandbox/index.ts';
+
+/** For the handshakes under way. Each takes two round trips. */
+const handshakeMs = 400;
+/** The kernel opens the ports again after this time, also if the daemon dies. */
+const longestMs = 3_000;
+/** Between two reloads, so that the repetitions get through. */
+const restMs = 2_000;
+
+export class ReloadGate {
+  readonly #network: Pick<ContainerNetwork, 'sandbox'>;
+  readonly #clock: Clock;
+  #restsUntil = 0;
+
+  constructor(network: Pick<ContainerNetwork, 'sandbox'>, clock: Clock) {
+    this.#network = network;
+    this.#clock = clock;
+  }
+
+  async around<Result>(containerId: string, reload: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
+    await delay(this.#clock, Math.max(0, this.#restsUntil - this.#clock.elapsed()), signal);
+    const path = this.#network.sandbox(containerId)?.key;
+    if (path === undefined) return await reload();
+    using namespace = NetworkNamespace.open(path);
+    dropRequests(
+      namespace,
+      proxyPorts.map((value) => ({ set: 'ports', value, leftMs: longestMs })),
+    );
+    try {
+      await delay(this.#clock, handshakeMs, signal);
+      return await reload();
+    } finally {
+      this.#restsUntil = this.#clock.elapsed() + restMs;
+      dropRequests(namespace, []);
+    }
+  }
+}
