@@ -141,6 +141,7 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (cont
     const report = (await must('skein doctor --only https', 1)).replace(/\s+/g, ' ');
     assert.match(report, /no address for late.example.com/);
     assert.match(report, /no task of late_web listens on port 80 .*:8080/);
+    await must('skein service update -d --label-add skein.doctor.skip=https late_web; skein doctor --only https');
     internet.register(['late.example.com']);
     await must(write('late', file(8080)));
     assert.match(await get('https://late.example.com'), /^late /);

@@ -36,7 +36,7 @@ test('each key has one row, and each value one text', () => {
 test('a value is checked only on the first kind of object', () => {
   const labels = { 'skein.doctor.skip': 'names, trafic', 'skein.cache': 'yes' };
   assert.deepEqual(valueProblems('service', labels), [
-    'invalid label skein.doctor.skip: "trafic" is not "services" or "programs" or "traffic" or "names" (did you mean "traffic"?)',
+    'invalid label skein.doctor.skip: "trafic" is not "services" or "programs" or "traffic" or "names" or "https" (did you mean "traffic"?)',
   ]);
   assert.deepEqual(valueProblems('volume', labels), ['invalid label skein.cache: "yes" is not "true" or "false"']);
   assert.deepEqual(valueProblems('container', labels), []);

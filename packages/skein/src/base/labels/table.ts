@@ -219,9 +219,9 @@ export const skeinLabels = {
     key: 'skein.doctor.skip',
     on: ['service', 'container', 'standalone'],
     page: '../operations/troubleshooting.md#symptoms',
-    values: '`services`, `programs`, `traffic`, `names`, separated by commas',
+    values: '`services`, `programs`, `traffic`, `names`, `https`, separated by commas',
     check: (value) =>
-      listItems(value).flatMap((name) => choiceProblems(name, ['services', 'programs', 'traffic', 'names'])),
+      listItems(value).flatMap((name) => choiceProblems(name, ['services', 'programs', 'traffic', 'names', 'https'])),
     effect:
       'These checks leave out the service, also for the dashboard and the alerts. Containers also take `programs` and `traffic`',
     applies: 'at the next run of the doctor',

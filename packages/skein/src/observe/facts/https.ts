@@ -4,8 +4,9 @@ import { request } from 'node:http';
 import { connect } from 'node:tls';
 import { errorText } from '../../base/index.ts';
 import { proxyHeader } from '../../base/labels/index.ts';
-import { type Control, findProxy, httpsStatus, thumbprintOf } from '../../swarm/manager/index.ts';
+import { type Control, findProxy, httpsStatus, labelsOf, thumbprintOf } from '../../swarm/manager/index.ts';
 import type { NodeQueries } from '../../swarm/rpc/index.ts';
+import { skippedChecks } from '../../swarm/spec/index.ts';
 import type { HttpsFacts, PublicNameFacts } from '../doctor/facts.ts';
 
 const lookup = { timeout: 1_500, tries: 1 } as const;
@@ -21,8 +22,11 @@ export async function httpsFacts(
 ): Promise<HttpsFacts | undefined> {
   if (store.view(findProxy) === undefined) return undefined;
   const { Settings: _, ...status } = await httpsStatus(store, queries, signal);
-  const names = new Set(status.Routes.flatMap(({ Name }) => (Name.startsWith('*') ? [] : Name)));
-  return { status, names: await publicNameFacts([...names], store.view(thumbprintOf)) };
+  const Routes = store.view((tx) =>
+    status.Routes.filter(({ ServiceID }) => !skippedChecks(labelsOf(tx.get('service', ServiceID))).includes('https')),
+  );
+  const names = new Set(Routes.flatMap(({ Name }) => (Name.startsWith('*') ? [] : Name)));
+  return { status: { ...status, Routes }, names: await publicNameFacts([...names], store.view(thumbprintOf)) };
 }
 
 /** @param thumbprint tells this swarm's proxy from every other server. */
