@@ -11,7 +11,7 @@ export const httpsFlags = `
   --https-authority string       Address of the ACME directory that issues the certificates for skein.https (empty for Let's Encrypt)
   --https-authority-root string  PEM file with the root that has signed the certificate of that address
   --https-contact string         Email address for the authority
-  --https-image string           Image of the proxy, with Caddy 2.7 or newer (empty for the default)`;
+  --https-image string           Image of the proxy, with Caddy (empty for the default)`;
 
 export async function updateHttps(context: Context, flags: Flags): Promise<void> {
   const root = flags.text('https-authority-root');
