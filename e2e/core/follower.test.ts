@@ -237,10 +237,22 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     await relabel('/services/web');
   });
 
-  await step('the settings of HTTPS', async () => {
-    await call('POST', '/skein/https/settings', { Contact: 'admin@example.com' });
-    assert.equal(at(at(await call('GET', '/skein/https'), 'Settings'), 'Contact'), 'admin@example.com');
-    await assert.rejects(call('POST', '/skein/https/renew', { Name: 'a.example.com' }), /orders no certificate/);
+  await step('the settings of HTTPS, and a request for a certificate', async () => {
+    // Nothing listens on port 1, so no order and no pull leaves the host.
+    const settings = { Authority: 'https://127.0.0.1:1/directory', Image: '127.0.0.1:1/caddy' };
+    await call('POST', '/skein/https/settings', settings);
+    assert.equal(at(await call('GET', '/skein/https'), 'Settings', 'Authority'), settings.Authority);
+    await call('POST', '/services/create', {
+      Name: 'site',
+      Labels: { 'skein.https': 'a.example.com:80' },
+      TaskTemplate: { ContainerSpec: { Image: 'ubuntu' } },
+      Mode: { Replicated: { Replicas: 0 } },
+    });
+    await call('POST', '/skein/https/renew', { Name: 'a.example.com' });
+    // The order waits for a proxy. faults/https sees a renewal through.
+    assert.match(await text(onLeader('/skein/https')), /"IsOrdering":true/);
+    await remove('/services/site');
+    await eventually('the proxy is gone', async () => !/skein-https/.test(await text(onLeader('/services'))));
   });
 
   await step('a standalone container on an overlay network, and the diagnosis', async () => {
