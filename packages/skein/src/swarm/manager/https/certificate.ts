@@ -25,8 +25,9 @@ export function readCertificate(text: string): Certificate | string {
   const keys = blocks.filter((each) => each.endsWith('PRIVATE KEY-----'));
   const certificates = blocks.filter((each) => each.endsWith('END CERTIFICATE-----'));
   const [key] = keys;
-  if (certificates.length === 0) return 'there is no certificate in PEM format';
-  if (key === undefined) return 'there is no private key in PEM format: add it to the secret, or name a second one';
+  if (certificates.length === 0)
+    return 'the secret holds no certificate in PEM format: add one, or name a second secret';
+  if (key === undefined) return 'the secret holds no private key in PEM format: add one, or name a second secret';
   try {
     const privateKey = createPrivateKey(key);
     const chain = certificates.map((each) => new X509Certificate(each));

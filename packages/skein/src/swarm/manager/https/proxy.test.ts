@@ -230,8 +230,8 @@ test("a user's certificate is checked, and reaches the proxy in its order", asyn
   const [own, other] = [withSecret(cluster, 'key', key), withSecret(cluster, 'other', newKey())];
   const using = (value: string, name = 'a.example.com') =>
     deploy(cluster, 'a', chain, own, other, serving(`${name}:80`), labelled({ 'skein.https.certificate': value }));
-  assert.throws(() => using('chain'), /there is no private key/);
-  assert.throws(() => using('key'), /there is no certificate/);
+  assert.throws(() => using('chain'), /the secret holds no private key/);
+  assert.throws(() => using('key'), /the secret holds no certificate/);
   assert.throws(() => using('chain,other'), /the key does not belong to the certificate/);
   assert.throws(() => using('chain,missing'), /the service has no secret "missing"/);
   assert.throws(() => using('chain,key', 'a.b.example.com'), /is for \*.example.com, and not for a.b.example.com/);
