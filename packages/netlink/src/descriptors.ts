@@ -1,6 +1,6 @@
-/** Descriptors that outlive the process that opened them, because another process has a copy. */
-import { AF_UNIX, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM } from './kernel/constants.ts';
-import { bind, closeOnError, duplicate, duplicateFrom, listen, socket } from './kernel/libc.ts';
+/** Plain descriptors, which can outlive the process that opened them, and which Node's event loop does not watch. */
+import { AF_UNIX, POLLIN, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM } from './kernel/constants.ts';
+import { bind, closeOnError, duplicate, duplicateFrom, listen, pollEach, socket } from './kernel/libc.ts';
 import { unixAddress } from './kernel/sockaddr.ts';
 
 /**
@@ -26,4 +26,12 @@ export function unixListener(path: string, backlog: number): number {
  */
 export function copyDescriptor(fd: number, pid?: number): number {
   return pid === undefined ? duplicate(fd) : duplicateFrom(pid, fd);
+}
+
+/**
+ * Blocks the thread, and with it the event loop, until one of the descriptors has input or an error.
+ * @returns for each descriptor whether a read returns at once. All are false after the timeout.
+ */
+export function waitForInput(fds: readonly number[], timeoutMs: number): boolean[] {
+  return pollEach(fds, POLLIN, Math.max(0, Math.ceil(timeoutMs))).map((events) => events !== 0);
 }

@@ -28,7 +28,7 @@ export { decodeFrame, type Layer } from './capture/decode.ts';
 export { type CapturedFrame, type CaptureOptions, PacketSocket } from './capture/packet-socket.ts';
 export { encodePcap, pcapFileHeader, pcapRecord } from './capture/pcap.ts';
 export * from './deprecated.ts';
-export { copyDescriptor, unixListener } from './descriptors.ts';
+export { copyDescriptor, unixListener, waitForInput } from './descriptors.ts';
 export { errnoName, hasCode, NetlinkError, SystemError } from './errors.ts';
 export {
   addressBits,
@@ -117,7 +117,7 @@ export {
   udpSocketIn,
 } from './sockets.ts';
 export { readSysctl, writeSysctl } from './sysctl.ts';
-export { openTun } from './tun.ts';
+export { openTap, openTun } from './tun.ts';
 export { type UdpHandlers, UdpServer } from './udp-server.ts';
 export { UnixDatagramClient } from './unix-datagram.ts';
 export type { ChangeHandlers } from './watch.ts';

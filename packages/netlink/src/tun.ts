@@ -1,4 +1,4 @@
-/** TUN devices, whose IP packets a program reads and writes (linux/Documentation/networking/tuntap.rst). */
+/** TUN and TAP devices, whose packets a program reads and writes (linux/Documentation/networking/tuntap.rst). */
 import { openSync } from 'node:fs';
 import { closeOnError, ioctl } from './kernel/libc.ts';
 import type { NetworkNamespace } from './namespace.ts';
@@ -6,6 +6,7 @@ import type { NetworkNamespace } from './namespace.ts';
 /** linux/if_tun.h */
 const TUNSETIFF = 0x400454ca;
 const IFF_TUN = 0x0001;
+const IFF_TAP = 0x0002;
 const IFF_NO_PI = 0x1000;
 /** struct ifreq: the name, then the flags. */
 const IFNAMSIZ = 16;
@@ -16,12 +17,21 @@ const requestSize = 40;
  * @returns the descriptor. The caller closes it.
  */
 export function openTun(namespace: NetworkNamespace, name: string): number {
+  return open(namespace, name, 'TUN');
+}
+
+/** Like `openTun`, but each read or write is one Ethernet frame. The kernel splits large segments, and fills in checksums. */
+export function openTap(namespace: NetworkNamespace, name: string): number {
+  return open(namespace, name, 'TAP');
+}
+
+function open(namespace: NetworkNamespace, name: string, kind: 'TUN' | 'TAP'): number {
   const descriptor = namespace.run(() => openSync('/dev/net/tun', 'r+'));
   const request = Buffer.alloc(requestSize);
   request.write(name, 0, IFNAMSIZ - 1);
-  request.writeUInt16LE(IFF_TUN | IFF_NO_PI, IFNAMSIZ);
+  request.writeUInt16LE((kind === 'TUN' ? IFF_TUN : IFF_TAP) | IFF_NO_PI, IFNAMSIZ);
   return closeOnError(descriptor, () => {
-    ioctl(descriptor, TUNSETIFF, request, `create the TUN device ${name}`);
+    ioctl(descriptor, TUNSETIFF, request, `create the ${kind} device ${name}`);
     return descriptor;
   });
 }

@@ -51,6 +51,7 @@ export const IPPROTO_IPV6 = 41;
 export const IPV6_V6ONLY = 26;
 
 // poll.h
+export const POLLIN = 0x1;
 export const POLLOUT = 0x4;
 
 // sched.h

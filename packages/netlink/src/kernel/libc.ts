@@ -5,6 +5,7 @@
 import { closeSync } from 'node:fs';
 import koffi from 'koffi';
 import { hasCode, SystemError } from '../errors.ts';
+import { littleEndian } from '../wire/struct.ts';
 import { F_DUPFD_CLOEXEC, MSG_DONTWAIT, O_CLOEXEC, SO_RCVBUF, SO_RCVBUFFORCE, SOL_SOCKET } from './constants.ts';
 
 const libc = koffi.load(null);
@@ -143,12 +144,20 @@ export function receiveFrom(fd: number, buffer: Uint8Array, flags: number, addre
 
 /** Calls poll(2) for one descriptor. Returns the events that are ready, or 0 after the timeout. */
 export function poll(fd: number, events: number, timeoutMs: number): number {
+  return pollEach([fd], events, timeoutMs)[0] ?? 0;
+}
+
+/** Like `poll`, for several descriptors. */
+export function pollEach(fds: readonly number[], events: number, timeoutMs: number): number[] {
   // struct pollfd { int fd; short events; short revents; }
-  const pollfd = new DataView(new ArrayBuffer(8));
-  new Int32Array(pollfd.buffer)[0] = fd;
-  new Int16Array(pollfd.buffer)[2] = events;
-  must('poll', () => c.poll(new Uint8Array(pollfd.buffer), 1, timeoutMs));
-  return new Int16Array(pollfd.buffer)[3] ?? 0;
+  const entries = Buffer.allocUnsafe(8 * fds.length);
+  const view = new DataView(entries.buffer, entries.byteOffset);
+  for (const [index, fd] of fds.entries()) {
+    view.setInt32(8 * index, fd, littleEndian);
+    view.setInt16(8 * index + 4, events, littleEndian);
+  }
+  must('poll', () => c.poll(entries, fds.length, timeoutMs));
+  return fds.map((_, index) => view.getInt16(8 * index + 6, littleEndian));
 }
 
 /** Returns another descriptor of the same open file. Child processes do not inherit it. */

@@ -93,6 +93,7 @@ const linkAttributes = attributes({
   mtu: [4, u32],
   parentIndex: [5, u32],
   master: [10, u32],
+  queueLength: [13, u32],
   linkInfo: [18, nested(linkInfoAttributes)],
   alias: [20, string],
   stats64: [23, structure(linkStats64)],
@@ -147,11 +148,12 @@ function encode(header: { index: number; up?: boolean | undefined }, values: Lin
 }
 
 function common(link: LinkChanges): LinkAttributes {
-  const { name, mac, mtu, gsoIpv4MaxSize, master, deviceGroup, namespace } = link;
+  const { name, mac, mtu, queueLength, gsoIpv4MaxSize, master, deviceGroup, namespace } = link;
   return {
     name,
     mac,
     mtu,
+    queueLength,
     gsoIpv4MaxSize,
     master: master === null ? 0 : master,
     deviceGroup,

@@ -207,6 +207,8 @@ export interface LinkChanges {
   readonly name?: string | undefined;
   readonly mac?: string | undefined;
   readonly mtu?: number | undefined;
+  /** Packets that may wait to be sent (txqueuelen). */
+  readonly queueLength?: number | undefined;
   /** The kernel refuses more than the driver supports. */
   readonly gsoIpv4MaxSize?: number | undefined;
   readonly up?: boolean | undefined;
