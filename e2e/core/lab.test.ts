@@ -8,11 +8,13 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { labCgroups, labProcesses } from '../../packages/skein/src/lab/processes.ts';
-import { skeinBinary } from '../support/cluster.ts';
+import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
 import { commandsOf } from '../support/guide.ts';
 import { root } from '../support/markdown.ts';
+import { cutPower } from '../support/power-cut.ts';
 
 const name = 'labtest';
 const cgroup = `/skein-lab/${name}`;
@@ -100,6 +102,51 @@ describe('skein lab', { timeout: 300_000 }, () => {
     const { status, stdout, stderr } = spawnSync('sh', ['-ec', script], options);
     assert.equal(status, 0, stdout + stderr);
     assert.match(stdout, /node3 .* unix:.*node1 and node1/s);
+    assert.deepEqual(leftOvers(), []);
+  });
+
+  test('a line delays and drops packets, survives faults of its host, and leaves nothing behind', async () => {
+    await using cluster = await Cluster.start(name, 2, { daemons: false, underlay: 'dual' });
+    cluster.skipFinalChecks();
+    /** @returns the round trip of a packet that fills the MTU in ms, or NaN if it is lost. */
+    const ping = (address = '172.31.1.6', seconds = 10): number => {
+      const { stdout } = cluster.run('node1', `busybox ping -c 1 -s 1452 -W ${seconds} ${address}`);
+      return Number(/time=([\d.]+)/.exec(stdout)?.[1]);
+    };
+    const state = () => ({
+      links: cluster.must('underlay', 'ip -o link').match(/^\d+: [\w-]+|master \S+/gm),
+      processes: labProcesses(name, cgroup).size,
+    });
+    const direct = state();
+    const script = commandsOf('docs/guides/lab.md#hosts-that-are-far-away', 4).map((command) =>
+      command.replace(/ *#.*/, '').split(' ').slice(2),
+    );
+    assert.match(
+      script.map((words) => mustLab(...words)).join(''),
+      /LINE\n.* -\nnode2 .* 150ms, 1% loss\nnode2: no line/,
+    );
+    await eventually('the line has left nothing', () => isDeepStrictEqual(state(), direct) || undefined);
+
+    mustLab('line', 'node2', '--delay', '100ms');
+    for (const address of ['172.31.1.6', 'fd00:31:1::6']) assert.ok(ping(address) >= 100, address);
+    mustLab('line', 'node2', '--loss', '100%');
+    assert.equal(ping(undefined, 1), Number.NaN);
+    cluster.setReachable(['node2'], false);
+    await cluster.setLine('node2', { lossPercent: 0 });
+    assert.equal(ping(undefined, 1), Number.NaN, 'a change of the line has ended the partition');
+    cluster.setReachable(['node2'], true);
+    assert.ok(ping() >= 100, 'after a partition');
+    await cutPower(cluster, 'node2');
+    cluster.must('node1', 'ip neighbour flush all');
+    assert.ok(ping() >= 100, 'after a power cut');
+
+    for (const pid of labProcesses(name, cgroup)) if (commandOf(pid).includes(' carry ')) process.kill(pid, 'SIGKILL');
+    await eventually('the line is listed as broken', () => /node2 .* broken/.test(mustLab('ls')) || undefined);
+    assert.equal(mustLab('line', 'node2', '--delay', '120ms'), 'node2: 120ms, 0% loss\n');
+    assert.ok(ping() >= 120, 'after the end of its process');
+    assert.match(lab('line', 'node2').stderr, /give either --remove, or a delay or a loss/);
+    assert.match(lab('line', 'underlay', '--delay', '1s').stderr, /name a node, or "outside"/);
+    mustLab('down');
     assert.deepEqual(leftOvers(), []);
   });
 

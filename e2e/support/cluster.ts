@@ -4,8 +4,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
-import type { ProfileName, UnderlayKind } from '../../packages/skein/src/lab/index.ts';
+import {
+  type Line,
+  type ProfileName,
+  removeLine,
+  setLine,
+  type UnderlayKind,
+} from '../../packages/skein/src/lab/index.ts';
 import { Lab } from '../../packages/skein/src/lab/lab.ts';
+import { setPlugged } from '../../packages/skein/src/lab/wiring.ts';
 import { type CheckName, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
 import { assertHealthy } from './health.ts';
 import { removeOnStop } from './stop.ts';
@@ -231,10 +238,12 @@ export class Cluster implements AsyncDisposable {
    * only notice silence.
    */
   setReachable(hosts: readonly string[], reachable: boolean): void {
-    for (const host of hosts) {
-      const master = reachable ? ['master', 'underlay0'] : ['nomaster'];
-      this.must('underlay', ['ip', 'link', 'set', `to-${host}`, ...master]);
-    }
+    for (const host of hosts) setPlugged(this.lab.host('underlay'), host, reachable);
+  }
+
+  /** Puts a host behind a line with delay and loss, as `skein lab line` does. `undefined` removes the line. */
+  setLine(host: string, line: Partial<Line> | undefined): Promise<void> {
+    return line ? setLine(this.lab, host, line) : removeLine(this.lab, host);
   }
 
   /** Leaves out checks of `skein doctor` at the end, because they find what the test did on purpose. None = all. */

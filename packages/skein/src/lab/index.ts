@@ -7,5 +7,7 @@
  */
 export { faults, injectFault, removeFault } from './faults/index.ts';
 export { Lab, type LabHost, type LabOptions } from './lab.ts';
+export { removeLine, setLine } from './line/index.ts';
+export type { Line } from './line/settings.ts';
 export { type ProfileName, profileNames } from './profiles.ts';
 export type { UnderlayKind } from './underlay.ts';

@@ -122,6 +122,10 @@ export class Lab {
     return existsSync(this.paths.run);
   }
 
+  get profileName(): ProfileName {
+    return profileNames.find((name) => name === stored(this.#profileFile())) ?? 'flat';
+  }
+
   /** @returns the nodes, without the hosts `outside` and `underlay`. */
   hosts(): LabHost[] {
     const profile = this.#profile();
@@ -189,7 +193,7 @@ export class Lab {
   /** Starts a command of `skein lab` on a host in the background. @returns its process ID. */
   startHelper(name: string, words: readonly string[]): Promise<number> {
     const host = this.host(name);
-    return host.start([...this.#options.skein, 'lab', ...words], join(this.paths.run, name, 'helper.log'));
+    return host.start([...this.#options.skein, 'lab', ...words], host.paths.helperLog);
   }
 
   #daemonCommand(host: Host): string[] {
@@ -269,13 +273,8 @@ export class Lab {
     return join(this.paths.run, 'nodes');
   }
 
-  /** Labs created by earlier versions lack these files. */
   #profile(): Profile {
-    const stored = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
-    return profileOf(
-      profileNames.find((name) => name === stored(this.#profileFile())) ?? 'flat',
-      underlayKinds.find((kind) => kind === stored(this.#underlayFile())) ?? 'ipv4',
-    );
+    return profileOf(this.profileName, underlayKinds.find((kind) => kind === stored(this.#underlayFile())) ?? 'ipv4');
   }
 
   #profileFile(): string {
@@ -300,6 +299,9 @@ function answers(socketPath: string): Promise<boolean> {
     }).on('error', () => resolve(false));
   });
 }
+
+/** Labs created by earlier versions lack some files. */
+const stored = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
 
 function tail(file: string): string {
   return existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(-20).join('\n') : '';

@@ -26,6 +26,9 @@ export function hostPaths(lab: LabPaths, host: string) {
     run: join(run, 'run'),
     etc: join(run, 'etc'),
     log: join(run, 'skeind.log'),
+    helperLog: join(run, 'helper.log'),
+    /** The settings of its line. They are in the /run of `underlay`, where the line's process runs. */
+    line: join(lab.run, 'underlay', 'run', `line-${host}.json`),
     holderPid: join(run, 'holder.pid'),
     daemonPid: join(run, 'skeind.pid'),
     data: join(lab.data, host),

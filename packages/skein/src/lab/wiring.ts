@@ -10,10 +10,15 @@ const bridgeName = 'underlay0';
 /** Largest TCP segment that the veth pairs carry whole, in bytes: 128 frames of 1448 bytes, below any veth's limit. */
 const largestSegment = 185_000;
 
+/** Frames that may wait for the process of a line. A sender's burst would overflow the default of 1,000. */
+const lineQueueLength = 20_000;
+
+const portOf = (host: string): string => `to-${host}`.slice(0, 15);
+export const lineLinks = (host: string) => ({ bridge: `line-${host}`, near: `near-${host}`, far: `far-${host}` });
+
 /** Makes the bridge. */
 export function createBridge(underlay: Host): void {
-  using namespace = NetworkNamespace.open(underlay.networkNamespace);
-  using route = RouteSocket.open(namespace);
+  using route = routeSocketOf(underlay);
   route.links.create({ kind: 'bridge', name: bridgeName, up: true });
 }
 
@@ -23,12 +28,12 @@ export function connectHost(underlay: Host, host: Host, { mtu, tunnelMtu }: Prof
   using hostSide = NetworkNamespace.open(host.networkNamespace);
   using bridgeRoute = RouteSocket.open(underlaySide);
   using hostRoute = RouteSocket.open(hostSide);
-  const port = `to-${host.name}`.slice(0, 15);
+  const port = portOf(host.name);
   bridgeRoute.links.create({
     kind: 'veth',
     name: port,
     mtu,
-    master: indexOf(bridgeRoute, bridgeName),
+    master: bridgeOf(bridgeRoute, host.name),
     up: true,
     peer: { name: 'eth0', mtu, up: true, namespace: hostSide },
   });
@@ -47,9 +52,50 @@ export function connectHost(underlay: Host, host: Host, { mtu, tunnelMtu }: Prof
   for (const { link, ...route } of plan.routes) hostRoute.routes.replace({ ...route, index: indexOf(hostRoute, link) });
 }
 
-export function hasLink(host: Host, name: string): boolean {
+/** Takes a host off the underlay, or puts it back. Its link keeps the carrier, and its line stays. */
+export function setPlugged(underlay: Host, host: string, isPlugged: boolean): void {
+  using route = routeSocketOf(underlay);
+  route.links.set(indexOf(route, portOf(host)), { master: isPlugged ? bridgeOf(route, host) : null });
+}
+
+/** Leads a host's frames through the TAP devices of its line. Safe to call again. */
+export function connectLine(underlay: Host, host: string): void {
+  using route = routeSocketOf(underlay);
+  const { bridge, near, far } = lineLinks(host);
+  const { index } = route.links.get(bridge) ?? route.links.create({ kind: 'bridge', name: bridge, up: true });
+  const tap = { mtu: route.links.get(portOf(host))?.mtu, queueLength: lineQueueLength, up: true };
+  route.links.set(indexOf(route, near), { ...tap, master: indexOf(route, bridgeName) });
+  route.links.set(indexOf(route, far), { ...tap, master: index });
+  movePort(route, host, index);
+}
+
+/** Undoes `connectLine`. The TAP devices end with their process. */
+export function disconnectLine(underlay: Host, host: string): void {
+  using route = routeSocketOf(underlay);
+  const bridge = route.links.get(lineLinks(host).bridge);
+  if (bridge === undefined) return;
+  movePort(route, host, indexOf(route, bridgeName));
+  route.links.delete(bridge.index);
+}
+
+/** A host that is off the underlay stays off. */
+function movePort(route: RouteSocket, host: string, master: number): void {
+  const port = route.links.get(portOf(host));
+  if (port?.master) route.links.set(port.index, { master });
+}
+
+/** @returns the index of the bridge that a host's port belongs in. */
+function bridgeOf(route: RouteSocket, host: string): number {
+  return route.links.get(lineLinks(host).bridge)?.index ?? indexOf(route, bridgeName);
+}
+
+function routeSocketOf(host: Host): RouteSocket {
   using namespace = NetworkNamespace.open(host.networkNamespace);
-  using route = RouteSocket.open(namespace);
+  return RouteSocket.open(namespace);
+}
+
+export function hasLink(host: Host, name: string): boolean {
+  using route = routeSocketOf(host);
   return route.links.get(name) !== undefined;
 }
 

@@ -3,8 +3,12 @@
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { ownCommand } from '../../base/host/own-processes.ts';
+import { invalid } from '../../base/index.ts';
 import { faults, injected, injectFault, listenForever, removeFault } from '../../lab/faults/index.ts';
 import { Lab, numberOfNodes } from '../../lab/lab.ts';
+import { carryFrames } from '../../lab/line/carry.ts';
+import { lineStatus, removeLine, setLine } from '../../lab/line/index.ts';
+import { parseDelay, parseLoss } from '../../lab/line/settings.ts';
 import { type ProfileName, profileNames } from '../../lab/profiles.ts';
 import { outsideAddresses, type UnderlayKind, underlayKinds } from '../../lab/underlay.ts';
 import { runVpn } from '../../lab/vpn.ts';
@@ -33,11 +37,28 @@ function openLab(name: string, logLevel = ''): Lab {
 }
 
 function printHosts(out: Writable, lab: Lab): void {
-  const rows = lab
-    .hosts()
-    .map((host) => [host.name, host.address, host.daemon ? `pid ${host.daemon}` : 'not running', host.dockerHost]);
-  const table = [['HOST', 'ADDRESS', 'SKEIND', 'DOCKER_HOST'], ...rows].map((row) => row.join('\t')).join('\n');
-  out.write(`${alignTabs(table, 0)}\n`);
+  const hosts = lab.hosts().map((host) => ({ ...host, line: lineStatus(lab, host.name) }));
+  const hasLines = hosts.some(({ line }) => line !== '');
+  const rows = hosts.map(({ name, address, daemon, dockerHost, line }) => [
+    ...[name, address, daemon ? `pid ${daemon}` : 'not running', dockerHost],
+    ...(hasLines ? [line || '-'] : []),
+  ]);
+  const head = ['HOST', 'ADDRESS', 'SKEIND', 'DOCKER_HOST', ...(hasLines ? ['LINE'] : [])];
+  out.write(`${alignTabs([head, ...rows].map((row) => row.join('\t')).join('\n'), 0)}\n`);
+  const outside = hosts.length > 0 && lineStatus(lab, 'outside');
+  if (outside) out.write(`\nThe line of the host "outside": ${outside}\n`);
+}
+
+async function handleLine({ out }: Context, flags: Flags, lab: Lab, host: string): Promise<void> {
+  const changes = {
+    ...(flags.changed('delay') && { delayMs: parseDelay(flags.text('delay')) }),
+    ...(flags.changed('loss') && { lossPercent: parseLoss(flags.text('loss')) }),
+  };
+  const hasChanges = Object.keys(changes).length > 0;
+  if (hasChanges === flags.on('remove'))
+    throw invalid('give either --remove, or a delay or a loss, such as --delay 80ms --loss 1%');
+  await (hasChanges ? setLine(lab, host, changes) : removeLine(lab, host));
+  out.write(`${host}: ${lineStatus(lab, host) || 'no line'}\n`);
 }
 
 async function up({ out }: Context, flags: Flags, name: string): Promise<void> {
@@ -85,6 +106,11 @@ const faultFlags = `
   --list            List all faults
   --remove          Remove the fault, or all faults
 `;
+const lineFlags = `
+  --delay time    Time that the line adds to each round trip, such as 80ms
+  --loss percent  Share of the packets that it drops in each direction, such as 0.5%
+  --remove        Remove the line
+`;
 export const labFlags = flagTable('--name string=default  Name of the lab');
 
 /** Only the lab itself runs the commands without a summary, so the help omits them. */
@@ -131,9 +157,18 @@ export function labCommands(name: string): Command[] {
       faultFlags,
       (context, flags, [fault]) => handleFault(context, flags, lab(), fault),
     ),
+    command(
+      'line [OPTIONS] HOST',
+      'Put a host behind a line with delay and loss, or change its line',
+      lineFlags,
+      (context, flags, [host = '']) => handleLine(context, flags, lab(), host),
+    ),
     command('down', 'Stop the lab and remove its files', '', () => lab().down()),
     command('listen NAMESPACE ADDRESS PORT', '', '', (_context, _flags, [namespace = '', address = '', port]) =>
       listenForever(namespace, address, Number(port)),
+    ),
+    command('carry FILE NEAR FAR', '', '', async (_context, _flags, [file = '', near = '', far = '']) =>
+      carryFrames(file, [near, far]),
     ),
     command('vpn MEMBER...', '', '', (_context, _flags, members) => runVpn(members)),
   ];
