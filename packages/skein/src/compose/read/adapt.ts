@@ -28,6 +28,8 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
   const services = mapValues(limited.services, (service, name): ComposeService => {
     warnOfLocalPaths(reading, name, service, directory);
     checkDependencies(file, name);
+    if (service.pull_policy && !service.build)
+      reading.warn(project, `services.${name}.pull_policy is ignored: use --resolve-image`);
     return {
       ...withLifetime(service, awaited.has(name)),
       environment: mapValues(service.environment ?? {}, (value) => value && withoutForeignTemplates(value)),

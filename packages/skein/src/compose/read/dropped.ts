@@ -69,6 +69,7 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject, isF
     const reported = options([...unsupportedOptions, ...Object.keys(deprecatedOptions)]);
     for (const place of placesOf(source, 'services.*.depends_on.*'))
       if (!place.isItem) drop(place, 'services start in any order, unless you use --compose');
+    for (const place of options(['pull_policy'])) drop(place, 'use --resolve-image');
     for (const place of options(composeOnlyKeys)) {
       reading.withhold(place.key);
       drop(place, place.path.includes('.volumes.') ? 'it needs --compose' : undefined);

@@ -75,7 +75,7 @@ export const ignoredKeys: readonly (readonly [pattern: string, why: string])[] =
   ...keysOf(service, 'external_links', 'attach both services to an external network'),
   ...keysOf(service, 'platform', 'each node runs the image for its own platform; use deploy.placement.constraints'),
   ...keysOf(service, 'post_start pre_stop', 'services have no hooks, so run the command in the entrypoint'),
-  ...keysOf(service, 'pull_policy pull_refresh_after', 'use --resolve-image'),
+  ...keysOf(service, 'pull_refresh_after', 'use --resolve-image'),
   ...keysOf(service, 'runtime', "tasks use the node's runtime; for GPUs, use gpus"),
   ...keysOf(service, 'use_api_socket', 'mount /var/run/docker.sock'),
   ...keysOf(service, 'depends_on.*.restart', 'a service only restarts when its own definition changes'),

@@ -66,6 +66,8 @@ export class Reading {
     const unsupported = unsupportedOptions.filter((option) => this.#ignored.has(option)).sort();
     const deprecated = Object.keys(deprecatedOptions).filter((option) => this.#ignored.has(option));
     if (unsupported.length > 0) warn(`Ignoring unsupported options: ${unsupported.join(', ')}\n`);
+    if (this.#ignored.has('build'))
+      warn('WARNING: a service with "build" runs its "image", so push that first. To build it here, use --compose');
     if (deprecated.length > 0) warn(`Ignoring deprecated options:\n\n${explained(deprecated, deprecatedOptions)}\n`);
     if (this.#withheld.size > 0)
       warn(`WARNING: use --compose to apply these as well: ${[...this.#withheld].sort().join(', ')}`);

@@ -271,6 +271,7 @@ const service = mapping({
   ports: ports.optional(),
   privileged: flag.optional(),
   profiles: list(text).optional(),
+  pull_policy: text.optional(),
   read_only: flag.optional(),
   restart: text.optional(),
   scale: whole.optional(),

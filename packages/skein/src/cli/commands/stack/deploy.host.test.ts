@@ -289,6 +289,7 @@ ${['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `Creating service app_${name}\n`)
       endings[0].stderr,
       `Ignoring unsupported options: build, domainname, restart
 
+WARNING: a service with "build" runs its "image", so push that first. To build it here, use --compose
 Ignoring deprecated options:
 
 container_name: Setting the container name is not supported.
