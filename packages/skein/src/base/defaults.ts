@@ -114,6 +114,13 @@ const table = [
       'With wait, a bind mount and a volume with driver options have one writer on each node, as other volumes do',
     risk: 'A further replica or service that would write to such a directory goes to another node, or waits',
   },
+  {
+    name: 'released-images',
+    release: '0.5.0',
+    scope: 'swarm',
+    change: 'With --compose, a service with image and build runs an existing image that no deployment has built',
+    risk: 'A new service needs --build or pull_policy to be built, if its image exists already',
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

@@ -7,6 +7,7 @@ export const ranAgainLabel = skeinLabels.ranAgain.key;
 export const containerNamesLabel = skeinLabels.containerNames.key;
 export const dependsOnLabel = skeinLabels.dependsOn.key;
 export const plannedNodeLabel = skeinLabels.plannedNode.key;
+export const prebuiltLabel = skeinLabels.prebuilt.key;
 export const servesEarlyLabel = skeinLabels.servesEarly.key;
 export const networkNameLabel = skeinLabels.networkName.key;
 export const linksLabel = skeinLabels.links.key;

@@ -329,6 +329,11 @@ export const skeinLabels = {
     '`true`',
     'With `--compose`, if the service runs once: the latest deployment only ran it again, and kept its number',
   ),
+  prebuilt: ofStack(
+    'skein.stack.prebuilt',
+    '`true`',
+    'With `--compose`, if the service has `build`: it runs an image that [was not built for it](builds.md#image-and-build)',
+  ),
   servesEarly: ofStack(
     'skein.stack.serves-early',
     '`true`',

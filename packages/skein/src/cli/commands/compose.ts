@@ -34,7 +34,7 @@ const up = command(
   'Deploy the project, and wait until it runs: stack deploy --compose',
   `
   ${projectFlags}
-  --build              Changed sources are always built
+  --build              Build also the images that were pulled or loaded
   -d, --detach         The command never stays to show logs
   --dry-run            Show what would change and restart, and leave the stack as it is
   --remove-orphans     Remove the services that the files do not define
@@ -53,7 +53,7 @@ const up = command(
       ...(isOff(flags, 'wait') ? ['--detach'] : []),
       `--prune=${flags.on('remove-orphans')}`,
       ...flags.list('file').map((file) => `--compose-file=${file}`),
-      ...passed(flags, 'env-file', 'profile', 'dry-run'),
+      ...passed(flags, 'build', 'env-file', 'profile', 'dry-run'),
       ...(flags.number('wait-timeout') > 0 ? [`--wait-timeout=${flags.number('wait-timeout')}s`] : []),
       ...['--', ...flags.list('project-name')],
     ]);

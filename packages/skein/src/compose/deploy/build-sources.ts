@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { EngineClient } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import { imagePath } from '../../base/engine-client/images.ts';
+import { familiarImage, imagePath } from '../../base/engine-client/images.ts';
 import type { ComposeBuild } from '../read/schema.ts';
 import type { PackedContext } from './build-context.ts';
 import { ifFound } from './target.ts';
@@ -26,6 +26,26 @@ export async function fingerprintOf(
   return createHash('sha256')
     .update(JSON.stringify([...sources, target, network, extra_hosts, secrets]))
     .digest('hex');
+}
+
+/** Under this fingerprint, the daemon remembers the latest build that a deployment gave a name to. */
+export const nameFingerprint = (name: string): string =>
+  createHash('sha256')
+    .update(`name ${familiarImage(name)}`)
+    .digest('hex');
+
+/** @returns the ID of the image that was built under a fingerprint, if the daemon still has it. */
+export const recallBuild = async (client: EngineClient, fingerprint: string) =>
+  (await client.get(`/skein/builds/${fingerprint}`).catch(ifUnserved))?.Image;
+
+export async function rememberBuild(client: EngineClient, Fingerprint: string, Image: string): Promise<void> {
+  await client.post('/skein/builds', { body: { Fingerprint, Image } }).catch(ifUnserved);
+}
+
+/** dockerd and earlier releases lack these routes, and docker.sock refuses them. */
+function ifUnserved(error: unknown): undefined {
+  if (error instanceof EngineError && [403, 404].includes(error.status)) return undefined;
+  throw error;
 }
 
 /** Looks where the builders do. @returns undefined if the registry does not tell. The build then reports why. */

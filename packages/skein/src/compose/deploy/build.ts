@@ -8,9 +8,9 @@ import { errorText } from '../../base/index.ts';
 import { dataOf } from '../convert/objects.ts';
 import type { ComposeBuild, ComposeFile } from '../read/schema.ts';
 import { dockerfileName, type PackedContext, packContext, subdirectory } from './build-context.ts';
-import { type Credentials, fingerprintOf } from './build-sources.ts';
+import { type Credentials, fingerprintOf, nameFingerprint, recallBuild, rememberBuild } from './build-sources.ts';
 import { needsBuildKit } from './build-syntax.ts';
-import { ifFound, type Target } from './target.ts';
+import type { Target } from './target.ts';
 
 /** The results of the builds, as `NAME:TAG@ID`. Nodes get such an image from the managers. */
 export class BuiltImages {
@@ -38,7 +38,9 @@ export class BuiltImages {
     }
     for (const [name, id] of names) {
       built.#byName.set(name, `${name}@${id}`);
-      if (!target.isDryRun) await tagImage(target.client, id, name);
+      if (target.isDryRun) continue;
+      await rememberBuild(target.client, nameFingerprint(name), id);
+      await tagImage(target.client, id, name);
     }
     return built;
   }
@@ -79,13 +81,12 @@ async function provideImage(target: Target, build: ComposeBuild, building: Build
   };
   try {
     const { packed, fingerprint } = await read();
-    const known = fingerprint && !build.no_cache && (await ifFound(client.get(`/skein/builds/${fingerprint}`)))?.Image;
+    const known = fingerprint && !build.no_cache && (await recallBuild(client, fingerprint));
     reporter.say(known ? `Image ${building.name} is up to date` : `Building image ${building.name}`);
     if (known) return known;
     const id = await buildImage(target, build, packed, building);
-    // The sources may have changed during the build. dockerd and earlier releases lack the route.
-    if (fingerprint && fingerprint === (await read()).fingerprint)
-      await ifFound(client.post('/skein/builds', { body: { Fingerprint: fingerprint, Image: id } }));
+    // The sources may have changed during the build.
+    if (fingerprint && fingerprint === (await read()).fingerprint) await rememberBuild(client, fingerprint, id);
     return id;
   } catch (cause) {
     if (signal.aborted) throw cause;

@@ -1,6 +1,7 @@
 /** Builds a stack's images, and creates or updates its networks, secrets, configs and services. */
 
 import { CommandError } from '../../base/command-error.ts';
+import { releaseHas } from '../../base/defaults.ts';
 import { awaitHttps, mentionHttps } from '../../base/engine-client/https.ts';
 import { serviceWarningLines } from '../../base/labels/index.ts';
 import { checkServices, refuseMistakes } from '../convert/check.ts';
@@ -8,6 +9,7 @@ import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { BuiltImages, withoutBuildSecrets } from './build.ts';
+import { withChosenBuilds } from './build-choice.ts';
 import { checkWithManager } from './check.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
 import { objectWarningLines } from './label-warnings.ts';
@@ -21,12 +23,16 @@ import { Versions } from './versions.ts';
 import { noteTies, withLastingData } from './volumes.ts';
 import { type WriterOptions, withDeclaredWriters } from './writers.ts';
 
-export interface DeployOptions extends ImageOptions, Waiting, WriterOptions {}
+export interface DeployOptions extends ImageOptions, Waiting, WriterOptions {
+  /** Builds also the images that exist. */
+  readonly build: boolean;
+}
 
 /** Brings the swarm to the state that the stack describes. @throws CommandError in docker's words. */
 export async function deployStack(target: Target, written: Stack, options: DeployOptions): Promise<void> {
+  const info = await target.client.get('/info');
   // A worker's error for the first network would not explain the problem.
-  if (!(await target.client.get('/info')).Swarm?.ControlAvailable)
+  if (!info.Swarm?.ControlAvailable)
     throw new CommandError(
       'this node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again',
     );
@@ -40,7 +46,9 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   if (checksFirst) await checkWithManager(target.client, withoutBuildSecrets(written), options);
   const declared = await withDeclaredWriters(target, written, options);
   const stack = options.compose ? await withLastingData(target, declared, options) : declared;
-  const built = await BuiltImages.build(target, stack, options.credentials);
+  const prefersReleased = releaseHas(info.Defaults?.Swarm ?? '', 'released-images');
+  const chosen = await withChosenBuilds(target, stack, { ...options, prefersReleased });
+  const built = await BuiltImages.build(target, chosen, options.credentials);
   await deployNetworks(target, stack);
   const [secrets, configs] = [
     new Versions(target, 'secret', withoutBuildSecrets(stack)),
@@ -48,7 +56,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   ];
   await secrets.deploy(options.compose);
   await configs.deploy(options.compose);
-  const plan = await planServices(target, stack, { ...options, secrets, configs, built });
+  const plan = await planServices(target, chosen, { ...options, secrets, configs, built });
   await requirePortScopes(target.client, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
   // The manager warns only of the services that are written. Without the check, it may still refuse a label.
   const ofServices = checksFirst ? plan.flatMap(({ spec }) => serviceWarningLines(spec)) : [];

@@ -10,6 +10,7 @@ export const deployCommand = command(
   'Deploy a new stack or update an existing stack',
   `
   ${fileFlags}
+  --build                       With --compose, build every service with "build", also if its image exists
   -d, --detach bool=true        Exit immediately instead of waiting for the stack services to converge (false with --compose)
   --dry-run                     Show what would change and restart, and leave the stack as it is
   --limit-writers               Let only the file's services and replicas write to its volumes, as in a new stack
@@ -23,6 +24,7 @@ export const deployCommand = command(
     const compose = flags.on('compose');
     // Only a Compose project has a name of its own.
     if (!compose) checkArity(`${program} stack deploy`, { min: 1, max: 1 }, name === undefined ? 0 : 1);
+    if (flags.on('build') && !compose) throw new CommandError('--build has no effect by itself: add --compose');
     const stack = await readStack(context, flags, { stack: name === undefined ? name : checkedName(name) });
     const isDryRun = flags.on('dry-run');
     const target = targetOf(context, stack.name, { isQuiet: flags.on('quiet'), isDryRun });
@@ -39,6 +41,7 @@ export const deployCommand = command(
       );
     const { deployStack } = await import('../../../compose/index.ts');
     await deployStack(target, stack, {
+      build: flags.on('build'),
       compose,
       detach,
       timeoutMs: timeoutMsOf(flags),
