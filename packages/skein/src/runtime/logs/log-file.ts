@@ -9,6 +9,7 @@ import { archiveSuffix, compressFile, unpackFile } from './log-archive.ts';
 import { LogGaps } from './log-gaps.ts';
 import { readBlocks, selectEntries, startOfLastLines } from './log-reader.ts';
 import { LogRoom } from './log-room.ts';
+import { firstTime, isBefore, type Part, partsSince } from './log-seek.ts';
 import { Turns, type Worker } from './turns.ts';
 import type { LogEntry, LogOptions, LogSettings } from './types.ts';
 
@@ -203,25 +204,36 @@ export class LogFile implements AsyncDisposable {
     });
     try {
       const starts = await startsOfTail(files, options, (file) => this.#unpack(file));
-      while (files[0] && !(options.follow && files.length === 1)) {
-        const start = starts.shift();
-        if (start !== undefined) {
-          await this.#unpack(files[0]);
-          const { file, size } = files[0];
-          for await (const { lines } of readBlocks(file, { start, end: size }, turn, options.signal)) {
+      let followed = 0;
+      for (const [index, current] of [...files].entries()) {
+        const start = starts[index];
+        const parts = start === undefined ? [] : await this.#partsOf(current, start, files[1], options);
+        const isFollowed = options.follow && files.length === 1;
+        if (isFollowed) followed = parts.pop()?.start ?? 0;
+        for (const part of parts)
+          for await (const { lines } of readBlocks(current.file, part, turn, options.signal)) {
             const { entries, isPast } = selectEntries(lines, options);
             yield* entries;
             if (isPast) return;
           }
-        }
-        await closeFirst(files);
+        if (!isFollowed) await closeFirst(files);
       }
-      if (options.follow) yield* this.#follow(files, starts[0] ?? 0, turn, { ...options, lost });
+      if (options.follow) yield* this.#follow(files, followed, turn, { ...options, lost });
       const unwritten = (options.follow ? this.#gaps.marks() : marks).map(encodeEntry);
       if (options.tail !== 0 && !options.signal?.aborted) yield* selectEntries(unwritten, options).entries;
     } finally {
       while (files.length > 0) await closeFirst(files);
     }
+  }
+
+  /** Makes the file readable if it is needed. @returns the parts from `start` on that may have selected lines. */
+  async #partsOf(opened: OpenFile, start: number, later: OpenFile | undefined, options: LogOptions): Promise<Part[]> {
+    const { since, signal } = options;
+    const next = since === undefined ? undefined : later && (await firstTime(later));
+    if (since !== undefined && opened.isCompressed && isBefore(since, await firstTime(opened), next)) return [];
+    await this.#unpack(opened);
+    const whole = { start, end: opened.size };
+    return since === undefined ? [whole] : await partsSince(opened.file, whole, { since, next, signal });
   }
 
   /**

@@ -1,7 +1,6 @@
 /** Reads json-file logs in blocks, so that memory use depends neither on the log's size nor on the client's speed. */
 import type { FileHandle } from 'node:fs/promises';
-import { parseTime } from '../../base/time/timestamps.ts';
-import { decodeEntry } from './json-log.ts';
+import { decodeEntry, timeOf } from './json-log.ts';
 import type { LogEntry, LogOptions } from './types.ts';
 
 /** Bytes of the file that are decoded in one turn on the event loop. */
@@ -58,7 +57,8 @@ export function selectEntries(
   for (const line of lines) {
     const entry = decodeEntry(line);
     if (!entry) continue;
-    const time = since === undefined && until === undefined ? 0n : parseTime(entry.timestamp);
+    const time = since === undefined && until === undefined ? 0n : timeOf(entry.timestamp);
+    if (time === undefined) continue;
     if (until !== undefined && time > until) return { entries, isPast: true };
     if (options[entry.stream] && (since === undefined || time >= since)) entries.push(entry);
   }
