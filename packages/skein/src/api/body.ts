@@ -1,7 +1,9 @@
 /** Reads request bodies, with limits on size and time. */
+
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { errorText } from '../base/index.ts';
+import { collectUpTo } from '../base/input/limited.ts';
 import { invalid } from './errors.ts';
 import { parse } from './json.ts';
 import { syntaxError } from './json-errors.ts';
@@ -68,17 +70,13 @@ function requireJson(type: string): void {
 }
 
 async function readAll(source: Readable): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let length = 0;
   const timer = setTimeout(() => source.destroy(invalid('timed out while reading the request body')), jsonTimeoutMs);
-  try {
-    for await (const chunk of source) {
-      length += (chunk as Buffer).length;
-      if (length > maxJsonBytes) throw invalid('http: request body too large');
-      chunks.push(chunk as Buffer);
-    }
-  } finally {
-    clearTimeout(timer);
-  }
-  return Buffer.concat(chunks);
+  const bytes = await collectUpTo(source, maxJsonBytes).finally(() => clearTimeout(timer));
+  if (bytes === undefined) throw bodyTooLarge();
+  return bytes;
 }
+
+export const bodyTooLarge = (): Error =>
+  invalid(
+    `http: request body too large: the limit is ${maxJsonBytes} bytes, so put large data into a volume or an image`,
+  );

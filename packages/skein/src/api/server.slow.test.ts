@@ -151,7 +151,10 @@ describe('the HTTP server', () => {
   it('rejects a body that is too large, nests too deep or has too many values', async () => {
     await using engine = await FakeEngine.start();
     for (const [body, message] of [
-      [`{"Data":"${'A'.repeat(3 << 20)}"}`, 'http: request body too large'],
+      [
+        `{"Data":"${'A'.repeat(3 << 20)}"}`,
+        'http: request body too large: the limit is 2097152 bytes, so put large data into a volume or an image',
+      ],
       [`{"Data":${'['.repeat(1 << 20)}`, 'invalid JSON: exceeded max depth'],
       [`{"Data":${'['.repeat(500)}${']'.repeat(500)}}`, 'invalid JSON: exceeded max depth'],
       [`{"Data":[${'1,'.repeat(200_000)}1]}`, 'invalid JSON: more than 100000 values'],

@@ -1,7 +1,7 @@
 /** Requests that take their connection out of HTTP: attach, the start of an exec, BuildKit's gRPC, forwards and captures. */
 import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { jsonTimeoutMs, maxJsonBytes } from './body.ts';
+import { bodyTooLarge, jsonTimeoutMs, maxJsonBytes } from './body.ts';
 import { invalid } from './errors.ts';
 import { withoutVersion } from './router.ts';
 import { readUrl } from './url.ts';
@@ -37,7 +37,7 @@ export async function splitBody(request: IncomingMessage, socket: Socket, head: 
   const { 'transfer-encoding': encoding, 'content-length': length = 0, expect } = request.headers;
   // dockerode announces chunks for an attach, and never sends the last one. dockerd does not read that body.
   if (encoding !== undefined && sessionOf(request)?.[1]) return { body: Buffer.alloc(0), rest: Buffer.alloc(0) };
-  if (Number(length) > maxJsonBytes) throw tooLarge();
+  if (Number(length) > maxJsonBytes) throw bodyTooLarge();
   const split = (data: Buffer) => (encoding === undefined ? splitAt(data, Number(length)) : splitChunks(data));
   let received = head;
   const early = split(received);
@@ -49,15 +49,13 @@ export async function splitBody(request: IncomingMessage, socket: Socket, head: 
       received = Buffer.concat([received, chunk as Buffer]);
       const parts = split(received);
       if (parts !== undefined) return parts;
-      if (received.length > maxJsonBytes) throw tooLarge();
+      if (received.length > maxJsonBytes) throw bodyTooLarge();
     }
   } finally {
     clearTimeout(timer);
   }
   throw invalid('unexpected EOF');
 }
-
-const tooLarge = (): Error => invalid('http: request body too large');
 
 function splitAt(data: Buffer, length: number): Split | undefined {
   return data.length < length ? undefined : { body: data.subarray(0, length), rest: data.subarray(length) };

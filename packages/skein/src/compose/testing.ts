@@ -58,7 +58,9 @@ export class ProjectFolder implements Disposable {
 function effectOf(stack: Stack) {
   const files = (kind: 'secrets' | 'configs') =>
     mapValues(stack[kind], (item, key) =>
-      item.external?.external ? { external: item } : { spec: fileSpec(stack.name, key, item) },
+      item.external?.external
+        ? { external: item }
+        : { spec: fileSpec(kind === 'secrets' ? 'secret' : 'config', stack.name, key, item) },
     );
   const effect = {
     services: mapValues(stack.services, ({ build, depends_on, secrets, configs }, name) => ({

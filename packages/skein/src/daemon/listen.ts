@@ -1,7 +1,9 @@
 /** Reads `hosts` and the TLS keys: where the API listens, and for whom. */
-import { readFileSync } from 'node:fs';
+
 import type { TcpListener } from '../api/index.ts';
 import { errorText, invalid } from '../base/index.ts';
+import { inputLimits, readLimited } from '../base/input/limited.ts';
+import { exactText } from '../base/text/text-file.ts';
 import type { Settings } from './configuration/index.ts';
 
 /** Where the API listens. */
@@ -64,7 +66,7 @@ function tlsOf(settings: Settings): TcpListener['tls'] {
     const path = settings[key];
     if (path === undefined) throw invalid(`TLS needs ${key}: give the path of a PEM file`);
     try {
-      return readFileSync(path, 'utf8');
+      return exactText(readLimited(path, inputLimits.settings));
     } catch (cause) {
       throw invalid(`${key}: ${errorText(cause)}`, cause);
     }

@@ -1,7 +1,9 @@
 /** Translates the settings of daemon.json for the components. */
-import { accessSync, constants, readFileSync } from 'node:fs';
+
+import { accessSync, constants } from 'node:fs';
 import type { EngineSettings } from '../api/index.ts';
 import { errorText, invalid } from '../base/index.ts';
+import { inputLimits, readLimited } from '../base/input/limited.ts';
 import { type ContainerDefaults, checkLogConfig, type RegistrySettings } from '../runtime/container/index.ts';
 import { parseGenericResource } from '../tasks/executor/index.ts';
 import type { Settings } from './configuration/index.ts';
@@ -61,7 +63,7 @@ function seccompOption(profile: string): string[] {
   if (profile === ownProfile) return [];
   if (profile === 'unconfined') return ['seccomp=unconfined'];
   try {
-    return [`seccomp=${JSON.stringify(JSON.parse(readFileSync(profile, 'utf8')))}`];
+    return [`seccomp=${JSON.stringify(JSON.parse(String(readLimited(profile, inputLimits.settings))))}`];
   } catch (cause) {
     throw invalid(`seccomp-profile: ${profile}: ${errorText(cause)}`, cause);
   }

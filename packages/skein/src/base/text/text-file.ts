@@ -17,6 +17,10 @@ export function decodeText(bytes: Buffer, warn: (message: string) => void): stri
   throw invalid(`line ${line} contains a NUL character: save the file as UTF-8 text`);
 }
 
+/** Like `decodeText`, but UTF-8 keeps every character, because digests may depend on it. @throws SkeinError InvalidArgument */
+export const exactText = (bytes: Buffer): string =>
+  isUtf8(bytes) && !bytes.includes(0) ? bytes.toString('utf8') : decodeText(bytes, () => {});
+
 /** These files begin with a byte order mark or with ASCII (YAML 1.2, 5.2). @returns undefined for another encoding. */
 function utf16(bytes: Buffer): string | undefined {
   const [first, second] = bytes;

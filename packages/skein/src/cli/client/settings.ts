@@ -1,19 +1,12 @@
 /** The user's files in Docker's configuration directory, which `docker` and `skein` share. */
-import {
-  chownSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+
+import { chownSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
+import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import { asObject, type JsonObject, parseJson } from '../../base/text/json.ts';
+import { exactText } from '../../base/text/text-file.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -22,9 +15,9 @@ export function settingsPath(environment: Environment, ...names: string[]): stri
 }
 
 /** @throws CommandError */
-export function readUserFile(path: string): Buffer {
+export function readUserFile(path: string, limit = inputLimits.settings): Buffer {
   try {
-    return readFileSync(path);
+    return readLimited(path, limit);
   } catch (error) {
     throw new CommandError(`cannot read ${path}: ${(error as Error).message}`, 1, { cause: error });
   }
@@ -33,7 +26,7 @@ export function readUserFile(path: string): Buffer {
 /** @returns an empty object if the file is missing or empty. @throws CommandError */
 export function readSettings(path: string): JsonObject {
   try {
-    return asObject(parseJson(readFileSync(path, 'utf8').trim() || '{}'));
+    return asObject(parseJson(exactText(readLimited(path, inputLimits.settings)).trim() || '{}'));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
     const problem = error instanceof SyntaxError ? `${path} is not valid JSON` : `cannot read ${path}`;

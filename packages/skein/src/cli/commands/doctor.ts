@@ -1,7 +1,9 @@
 /** `doctor`: checks all hosts, and prints what is wrong, who notices it, why, and what to do. */
-import { readFileSync, writeFileSync } from 'node:fs';
+
+import { writeFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
 import { errorText, invalid, SkeinError } from '../../base/errors.ts';
+import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import type { Value } from '../../base/template/index.ts';
 import { jsonText } from '../../base/text/json-text.ts';
 import {
@@ -95,7 +97,7 @@ function diagnoseFile(flags: Flags): DoctorReport {
   const file = flags.text('from');
   let snapshots: readonly Snapshot[] | undefined;
   try {
-    ({ snapshots } = JSON.parse(readFileSync(file, 'utf8')) as { snapshots?: readonly Snapshot[] });
+    ({ snapshots } = JSON.parse(String(readLimited(file, inputLimits.facts))) as { snapshots?: readonly Snapshot[] });
   } catch (error) {
     throw invalid(`cannot read ${file}: ${errorText(error)}`, error);
   }

@@ -1,8 +1,9 @@
 /** `skein login` and `skein logout`. */
+
 import { createInterface } from 'node:readline';
-import { addAbortSignal } from 'node:stream';
-import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
+import { readStandardInput } from '../../base/input/files.ts';
+import { inputLimits } from '../../base/input/limited.ts';
 import { CredentialStore, serverOf } from '../client/credentials.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
@@ -56,7 +57,7 @@ async function givenPassword(context: Context, flags: Flags): Promise<string> {
   }
   if (flags.changed('password')) throw new CommandError('--password and --password-stdin are mutually exclusive');
   if (!flags.text('username')) throw new CommandError('Must provide --username with --password-stdin');
-  const password = (await readText(addAbortSignal(context.signal, context.stdin))).replace(/\r?\n$/, '');
+  const password = String(await readStandardInput(context, inputLimits.settings)).replace(/\r?\n$/, '');
   if (password === '') throw new CommandError('the password on standard input is empty');
   return password;
 }

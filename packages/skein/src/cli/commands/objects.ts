@@ -1,9 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { addAbortSignal } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
 import type { DataObject, DataSpec } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
+import { errorText } from '../../base/errors.ts';
+import { readBytes, readStandardInput } from '../../base/input/files.ts';
+import { type InputLimit, inputLimits, TooLarge } from '../../base/input/limited.ts';
 import { keyValues } from '../../base/input/words.ts';
 import { naturalOrder } from '../../base/text/natural-order.ts';
 import { type Command, type Context, command } from '../command/command.ts';
@@ -35,16 +35,13 @@ function listingOf(kind: 'secret' | 'config'): Listing<DataObject> {
   };
 }
 
-async function readData(context: Context, file: string): Promise<Buffer> {
-  if (file === '-') return await buffer(addAbortSignal(context.signal, context.stdin));
+async function readData(context: Context, file: string, limit: InputLimit): Promise<Buffer> {
+  if (file === '-') return await readStandardInput(context, limit);
   try {
-    return readFileSync(file);
-  } catch (error) {
-    throw new CommandError(
-      `error reading content from ${JSON.stringify(file)}: open ${file}: no such file or directory`,
-      1,
-      { cause: error },
-    );
+    return readBytes(file, limit);
+  } catch (cause) {
+    if (cause instanceof TooLarge) throw cause;
+    throw new CommandError(`error reading content from ${JSON.stringify(file)}: ${errorText(cause)}`, 1, { cause });
   }
 }
 
@@ -68,7 +65,7 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
       const body: DataSpec = {
         Name: name,
         Labels: keyValues(flags.list('label')),
-        ...(file !== undefined && { Data: (await readData(context, file)).toString('base64') }),
+        ...(file !== undefined && { Data: (await readData(context, file, inputLimits[kind])).toString('base64') }),
         ...(driver && { Driver: { Name: driver } }),
         ...(flags.text('template-driver') && { Templating: { Name: flags.text('template-driver') } }),
       };

@@ -26,7 +26,7 @@ export function errorsOfFiles(stack: Stack, isWritten?: (kind: FileKind, spec: D
   return (['secret', 'config'] as const).flatMap((kind) =>
     Object.entries(stack[`${kind}s`]).flatMap(([key, item]) => {
       if (item.external?.external) return [];
-      const spec = isWritten && fileSpec(stack.name, key, item);
+      const spec = isWritten && fileSpec(kind, stack.name, key, item);
       return fileErrors(
         kind,
         key,

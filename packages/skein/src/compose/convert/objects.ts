@@ -4,6 +4,7 @@ import { CommandError } from '../../base/command-error.ts';
 import { networkNameLabel } from '../../base/containers/compose-labels.ts';
 import type { DataSpec, IpamConfig, NetworkCreate } from '../../base/engine-api/index.ts';
 import { readBytes } from '../../base/input/files.ts';
+import { type InputLimit, inputLimits } from '../../base/input/limited.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';
 import { present, scoped, stackLabels, swarmName } from './scope.ts';
 
@@ -57,11 +58,11 @@ export function networkRequest(stack: string, key: string, network: ComposeNetwo
 }
 
 /** @returns the spec of a secret or config, with the data from its file. */
-export function fileSpec(stack: string, key: string, item: ComposeFileObject): DataSpec {
+export function fileSpec(kind: 'secret' | 'config', stack: string, key: string, item: ComposeFileObject): DataSpec {
   return present({
     Name: item.name ?? scoped(stack, key),
     Labels: stackLabels(stack, item.labels),
-    Data: item.driver ? undefined : dataOf(key, item),
+    Data: item.driver ? undefined : dataOf(key, item, inputLimits[kind]),
     Driver: item.driver ? present({ Name: item.driver, Options: item.driver_opts }) : undefined,
     Templating: item.template_driver ? { Name: item.template_driver } : undefined,
   });
@@ -77,9 +78,9 @@ export const asEmptyFile = (spec: DataSpec): DataSpec => ({
 export const isEmptyFile = ({ Data, Driver }: DataSpec): boolean => Data === undefined && Driver === undefined;
 
 /** @returns the data in base64. */
-export function dataOf(key: string, { file, content, environment }: ComposeFileObject): string {
+export function dataOf(key: string, { file, content, environment }: ComposeFileObject, limit: InputLimit): string {
   if (content !== undefined) return Buffer.from(content).toString('base64');
   if (environment !== undefined) throw new CommandError(`${key}: set the variable ${environment}, which has its value`);
   if (file === undefined) throw new CommandError(`${key}: specify file, content, environment or external`);
-  return readBytes(file).toString('base64');
+  return readBytes(file, limit).toString('base64');
 }

@@ -1,9 +1,9 @@
 /** Converts a service's access to its node: devices, GPUs, `privileged` and `security_opt`. */
 
-import { readFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
 import type { Privileges } from '../../base/engine-api/index.ts';
 import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../base/index.ts';
+import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import { parseBoolean } from '../../base/input/words.ts';
 import type { ComposeService, DeviceRequest } from '../read/schema.ts';
 
@@ -60,7 +60,7 @@ function seccomp(value: string): Privileges['Seccomp'] {
   if (value === 'unconfined') return { Mode: 'unconfined' };
   if (value === 'builtin') return { Mode: 'default' };
   try {
-    return { Mode: 'custom', Profile: readFileSync(value).toString('base64') };
+    return { Mode: 'custom', Profile: readLimited(value, inputLimits.settings).toString('base64') };
   } catch (cause) {
     throw new CommandError(`opening seccomp profile (${value}) failed: ${errorText(cause)}`, 1, { cause });
   }

@@ -9,12 +9,12 @@ import { IgnoreRules } from '../../base/archive/ignore-rules.ts';
 import { dockerfileName, packContext } from './build-context.ts';
 
 /** @param files by path from the context's parent. @returns the archive's entries with their contents. */
-async function packed(files: Record<string, string>, build = {}): Promise<Record<string, string>> {
+async function packed(files: Record<string, string | Buffer>, build = {}): Promise<Record<string, string>> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-context-'));
   for (const [name, content] of Object.entries(files)) {
     const path = join(directory.path, name);
     mkdirSync(dirname(path), { recursive: true });
-    if (content.startsWith('-> ')) symlinkSync(content.slice(3), path);
+    if (typeof content === 'string' && content.startsWith('-> ')) symlinkSync(content.slice(3), path);
     else writeFileSync(path, content);
   }
   const { open } = await packContext({ context: join(directory.path, 'c'), ...build });
@@ -48,4 +48,23 @@ test('an ignored directory is only opened if an exception can match in it', () =
   const opens = (exception: string): boolean => new IgnoreRules(`data\n!${exception}`).mayKeepBelow('data', 0);
   assert.deepEqual(['data/a', '*/a', '**/a', 'd**'].map(opens), [true, true, true, true]);
   assert.deepEqual(['.env.example', '*.md', 'database/a'].map(opens), [false, false, false]);
+});
+
+test('a .dockerignore and a Dockerfile apply in any encoding of an editor, or are refused', async () => {
+  const wide = (text: string): Buffer => Buffer.from(text, 'utf16le');
+  const list = '.env\r\nclé\r\n';
+  const files = { 'c/Dockerfile': wide('\uFEFFFROM a\r\n'), 'c/.env': 'x', 'c/clé': 'x', 'c/a': 'x' };
+  const marked = `\uFEFF${list}`;
+  const encoded = [wide(marked), wide(marked).swap16(), wide(list), Buffer.from(list, 'latin1')];
+  for (const name of ['c/.dockerignore', 'c/Dockerfile.dockerignore']) {
+    for (const saved of [...encoded, marked, list.replaceAll('\n', '')]) {
+      const entries = await packed({ ...files, [name]: saved });
+      assert.deepEqual(
+        [entries[dockerfileName], entries.a, entries['.env'], entries.clé],
+        ['FROM a\n', 'x', undefined, undefined],
+      );
+    }
+    const appended = Buffer.concat([Buffer.from('a\n'), wide(list)]);
+    await assert.rejects(packed({ ...files, [name]: appended }), /dockerignore: line 2 .* save the file as UTF-8/);
+  }
 });

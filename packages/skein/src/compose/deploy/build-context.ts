@@ -1,12 +1,14 @@
 /** Packs the directory of a service's `build` for the daemon. */
+
 import { createHash } from 'node:crypto';
 import { createReadStream, type Stats } from 'node:fs';
-import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
+import { lstat, readdir, readlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { IgnoreRules } from '../../base/archive/ignore-rules.ts';
 import { addFile, headerOf, packWith } from '../../base/archive/tar.ts';
-import { ifCode } from '../../base/errors.ts';
+import { ignoring } from '../../base/errors.ts';
+import { readRecipe } from '../../base/input/files.ts';
 
 /** The Dockerfile travels under this name, because it may be ignored, outside the directory, or in the Compose file. */
 export const dockerfileName = '.skein.dockerfile';
@@ -40,12 +42,12 @@ export const subdirectory = 'context';
 export async function packContext(source: Source): Promise<PackedContext> {
   const { context, dockerfile_inline: inline } = source;
   const path = resolve(context, source.dockerfile || 'Dockerfile');
-  const lowerCase = source.dockerfile ? undefined : await readIfPresent(join(context, 'dockerfile'));
-  const dockerfile = inline ?? (await readIfPresent(path)) ?? lowerCase;
+  const lowerCase = source.dockerfile ? undefined : readIfPresent(join(context, 'dockerfile'));
+  const dockerfile = inline ?? readIfPresent(path) ?? lowerCase;
   if (dockerfile === undefined) throw new Error(`${path} does not exist`);
   // As with BuildKit, a Dockerfile may have a list of its own.
-  const own = inline === undefined ? await readIfPresent(`${path}${ignoreName}`) : undefined;
-  const ignored = own ?? (await readIfPresent(join(context, ignoreName))) ?? '';
+  const own = inline === undefined ? readIfPresent(`${path}${ignoreName}`) : undefined;
+  const ignored = own ?? readIfPresent(join(context, ignoreName)) ?? '';
   const entries = await listEntries(context, '', new IgnoreRules(ignored), -1);
   const hidden = entries.some(({ name }) => name === ignoreName) ? [dockerfileName] : [dockerfileName, ignoreName];
   const open = () =>
@@ -90,4 +92,4 @@ async function listEntries(root: string, prefix: string, rules: IgnoreRules, inh
   return lists.flat();
 }
 
-const readIfPresent = (path: string): Promise<string | undefined> => readFile(path, 'utf8').catch(ifCode('ENOENT'));
+const readIfPresent = (path: string): string | undefined => ignoring(['ENOENT'], () => readRecipe(path));

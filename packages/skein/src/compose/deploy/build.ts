@@ -1,10 +1,12 @@
 /** Builds the images of a stack's services on the daemon. */
+
 import { Readable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
 import { type EngineClient, parseAnswer, type RegistryAuth } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { familiarImage } from '../../base/engine-client/images.ts';
 import { errorText } from '../../base/index.ts';
+import { inputLimits } from '../../base/input/limited.ts';
 import { dataOf } from '../convert/objects.ts';
 import type { ComposeBuild, ComposeFile } from '../read/schema.ts';
 import { dockerfileName, type PackedContext, packContext, subdirectory } from './build-context.ts';
@@ -146,7 +148,7 @@ function secretsOf(build: ComposeBuild, defined: ComposeFile['secrets']): Buffer
   const values = (build.secrets ?? []).map(({ source, target }) => {
     const secret = defined[source];
     if (secret === undefined) throw new CommandError(`undefined secret "${source}": add it to the file's secrets`);
-    return [target || source, dataOf(source, secret)];
+    return [target || source, dataOf(source, secret, inputLimits.buildSecret)];
   });
   return Buffer.from(JSON.stringify(Object.fromEntries(values)));
 }

@@ -107,7 +107,7 @@ export class Versions {
 
   /** An empty file does not replace data. */
   #specOf(key: string, item: ComposeFileObject, compose: boolean): DataSpec {
-    const spec = fileSpec(this.#target.stack, key, item);
+    const spec = fileSpec(this.#kind, this.#target.stack, key, item);
     if (!compose || !isEmptyFile(spec)) return spec;
     if (this.#versionsOf(nameOf(spec)).some(({ Spec }) => Spec?.Templating?.Name === spec.Templating?.Name))
       return spec;

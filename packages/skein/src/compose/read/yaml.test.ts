@@ -54,3 +54,8 @@ test('cyclic, deep and exploding YAML is refused with its line', () => {
   ];
   for (const [text, message] of cases) assert.throws(() => read(text), message);
 });
+
+test('a large dump is refused at its first lines', () => {
+  const dump = `--\n-- A dump\n--\n${"INSERT INTO a VALUES (1, 'b: c');\n".repeat(50_000)}`;
+  assert.throws(() => readYaml(dump, assert.fail), { message: 'top-level object must be a mapping' });
+});

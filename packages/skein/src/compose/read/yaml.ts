@@ -51,16 +51,19 @@ export function readYaml(text: string, warn: (message: string) => void, mayBeEmp
     reports.warn(ignored.range[0], 'only the first YAML document is read: put the others into files of their own');
   const { json: value, tags } = new YamlValues(reports).document(first?.contents);
   if (mayBeEmpty && value === null && !ignored) return { source: {}, tags };
-  if (value === null || typeof value !== 'object' || Array.isArray(value))
-    throw new CommandError('top-level object must be a mapping');
+  if (value === null || typeof value !== 'object' || Array.isArray(value)) throw notMapping();
   return { source: asObject(value), tags };
 }
+
+const notMapping = (): Error => new CommandError('top-level object must be a mapping');
 
 /** Parsing needs about a kilobyte for each value, so they are counted first. Each of these marks stands for at least one. */
 function refuseTooMany(text: string): void {
   if (text.length <= limits.values) return;
   let [count, depth, previous] = [0, 0, ''];
   for (const lexeme of new LenientLexer().lex(text.replaceAll('\r', '\n'))) {
+    // A key has one line, so this file is other text, such as a dump.
+    if (previous === CST.SCALAR && count === 0 && depth === 0 && lexeme.includes('\n')) throw notMapping();
     const mark = previous === CST.SCALAR ? '' : lexeme;
     previous = mark;
     if (mark === '[' || mark === '{') depth++;

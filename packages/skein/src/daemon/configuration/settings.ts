@@ -1,6 +1,7 @@
 /** Combines configuration file, flags and defaults. */
-import { readFileSync } from 'node:fs';
+
 import { decodeText, didYouMean, errorText, invalid, type SkeinError } from '../../base/index.ts';
+import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import { checked } from './checked.ts';
 import { dockerKeys } from './docker-keys.ts';
 import { flagOf, flagValues, type GivenFlags } from './flags.ts';
@@ -86,7 +87,9 @@ function isEmpty(key: Key, value: unknown): boolean {
 export function readConfigFile(path: string, isRequired: boolean): Record<string, unknown> {
   let text: string;
   try {
-    text = decodeText(readFileSync(path), (warning) => process.stderr.write(`WARNING: ${path}: ${warning}\n`));
+    text = decodeText(readLimited(path, inputLimits.settings), (warning) =>
+      process.stderr.write(`WARNING: ${path}: ${warning}\n`),
+    );
   } catch (cause) {
     if (!isRequired && (cause as NodeJS.ErrnoException).code === 'ENOENT') return {};
     throw fileError(path, errorText(cause), cause);

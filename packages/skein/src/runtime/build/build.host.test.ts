@@ -165,6 +165,9 @@ test('a Dockerfile is a file of the context', async (t) => {
   for (const name of ['device', 'outside', '.', '../context', 'none'])
     await assert.rejects(readDockerfile(source, name), { message: `Cannot locate specified Dockerfile: ${name}` });
   await readIgnoreFile(source);
+  await writeFile(join(source, '.dockerignore'), '\uFEFF.env\r\n', 'utf16le');
+  assert.equal(await readIgnoreFile(source), '.env\n');
+  await rm(join(source, '.dockerignore'));
   await symlink('/dev/zero', join(source, '.dockerignore'));
   await assert.rejects(readIgnoreFile(source), { message: '.dockerignore is not a file of the build context' });
 });

@@ -15,6 +15,7 @@ import {
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorText, ifCode, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
+import { readRecipe } from '../../base/input/files.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import { decompressed, hostAppArmor, padded, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
@@ -159,7 +160,7 @@ export class ImageBuilder implements Builder {
         stream: `[Warning] ${ignoreName} applies as well as ${ownList}. To use only the latter, ${useBuildKit}\n`,
       };
     // The client has left out most files of the general list, so the Dockerfile's own cannot replace it.
-    for (const list of [general, own === undefined ? '' : await readFile(own, 'utf8')])
+    for (const list of [general, own === undefined ? '' : readRecipe(own, ownList)])
       await removeIgnored(source, list, signal);
     const binds = (await isOld(signal)) ? new BindMounts(source, signal) : undefined;
     const stepRuntime = binds ? keepingVolumes : { flags: ['--runtime', 'runc'], environment: {} };
@@ -321,7 +322,7 @@ export async function readDockerfile(source: string, name: string): Promise<stri
   const path =
     (await findFile(source, name || 'Dockerfile')) ?? (isDefault ? await findFile(source, 'dockerfile') : undefined);
   if (path === undefined) throw invalid(`Cannot locate specified Dockerfile: ${name || 'Dockerfile'}`);
-  return await readFile(path, 'utf8');
+  return readRecipe(path, name || 'Dockerfile');
 }
 
 /** @returns the text of `.dockerignore`; '' without one. @throws SkeinError InvalidArgument if it is not a regular file. */
@@ -329,7 +330,7 @@ export async function readIgnoreFile(source: string): Promise<string> {
   if (!(await readdir(source)).includes(ignoreName)) return '';
   const path = await findFile(source, ignoreName);
   if (path === undefined) throw invalid(`${ignoreName} is not a file of the build context`);
-  return await readFile(path, 'utf8');
+  return readRecipe(path, ignoreName);
 }
 
 /**

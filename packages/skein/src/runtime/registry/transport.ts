@@ -1,11 +1,15 @@
 /** HTTP with the certificates and proxies that a registry needs. undici is loaded at the first request to a registry. */
-import { readdir, readFile } from 'node:fs/promises';
+
+import { createReadStream } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates } from 'node:tls';
 import type { Agent, buildConnector, Dispatcher, ProxyAgent } from 'undici';
 import { errorText, invalid, SkeinError } from '../../base/index.ts';
+import { inputLimits, readLimitedStream } from '../../base/input/limited.ts';
 import { dial } from '../../base/network/dial.ts';
+import { exactText } from '../../base/text/text-file.ts';
 import { addressList, type Endpoint } from './endpoints.ts';
 import { exchange, type RegistryRequest } from './exchange.ts';
 import type { RegistrySettings } from './settings.ts';
@@ -138,16 +142,19 @@ async function certificatesOf(host: string, directories: readonly string[]): Pro
     });
     for (const name of names) {
       const path = join(directory, name);
-      if (name.endsWith('.crt')) found.ca.push(await readFile(path, 'utf8'));
+      if (name.endsWith('.crt')) found.ca.push(await readPem(path));
       if (name.endsWith('.key') && !names.includes(name.replace(/key$/, 'cert'))) throw missing(path, 'cert');
       if (!name.endsWith('.cert')) continue;
       if (!names.includes(name.replace(/cert$/, 'key'))) throw missing(path, 'key');
-      found.cert.push(await readFile(path, 'utf8'));
-      found.key.push(await readFile(path.replace(/cert$/, 'key'), 'utf8'));
+      found.cert.push(await readPem(path));
+      found.key.push(await readPem(path.replace(/cert$/, 'key')));
     }
   }
   return found;
 }
+
+const readPem = async (path: string): Promise<string> =>
+  exactText(await readLimitedStream(path, createReadStream(path), inputLimits.settings));
 
 const missing = (path: string, kind: 'cert' | 'key'): SkeinError =>
   invalid(`missing ${path.replace(/\w+$/, kind)} for ${path}: both are needed`);

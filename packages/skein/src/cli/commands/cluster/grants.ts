@@ -3,7 +3,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import type { AccessRequest, SwarmGrants, SwarmNode } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { errorText } from '../../../base/errors.ts';
-import { readTextFile } from '../../../base/input/files.ts';
+import { readSettingsFile } from '../../../base/input/files.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { fingerprintOf, grantLine, isWholeKey, type KeyLine, wordsWithKey, wordsWithRole } from '../authorized-keys.ts';
@@ -41,7 +41,7 @@ export const standsAlone = (
 
 /** @returns the key without its comment. */
 function publicKeyOf(path: string): string {
-  const text = readTextFile(path, () => {}).trim();
+  const text = readSettingsFile(path).trim();
   const key = /^((?:ssh|ecdsa|sk)-[\w.@-]+ AAAA[\w+/]+=*)(?: [^\n]*)?$/.exec(text)?.[1];
   if (key === undefined || !isWholeKey(key))
     throw new CommandError(`${path} is not one public key: name a complete file such as id_ed25519.pub`);

@@ -1,9 +1,11 @@
 /** Finds the packages to install: in files, in directories or at URLs. */
+
 import { hash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import { errorText } from '../../../base/errors.ts';
+import { inputLimits } from '../../../base/input/limited.ts';
 import { withTimeout } from '../../../base/time/clock.ts';
 import { readUserFile } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
@@ -82,7 +84,8 @@ export async function loadPackages(
 
 async function* readFrom(path: string, isWanted: (name: string) => boolean): AsyncIterable<Package> {
   const names = isDirectory(path) ? readdirSync(path).filter(isWanted) : [''];
-  for (const file of names.map((name) => resolve(path, name))) yield await readPackage(file, readUserFile(file));
+  for (const file of names.map((name) => resolve(path, name)))
+    yield await readPackage(file, readUserFile(file, inputLimits.package));
 }
 
 /** @param url of a package, or of a directory with packages and their SHA256SUMS, as a release has them. */

@@ -1,6 +1,5 @@
 /** The flags of `run` and `create`, and their conversion to the API's request. */
 
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import { parseDevice as readDevice } from '../../../base/containers/devices.ts';
@@ -14,6 +13,7 @@ import type {
   RestartPolicy,
 } from '../../../base/engine-api/index.ts';
 import { errorText } from '../../../base/errors.ts';
+import { inputLimits, readLimited } from '../../../base/input/limited.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
 import { keyValues } from '../../../base/input/words.ts';
 import { parseJson } from '../../../base/text/json.ts';
@@ -297,7 +297,7 @@ function securityOption(option: string): string {
   const [name, value] = splitOnce(option, '=');
   if (name !== 'seccomp' || ['unconfined', 'builtin'].includes(value)) return option;
   try {
-    return `seccomp=${JSON.stringify(parseJson(readFileSync(value, 'utf8')))}`;
+    return `seccomp=${JSON.stringify(parseJson(String(readLimited(value, inputLimits.settings))))}`;
   } catch (cause) {
     throw new CommandError(`opening seccomp profile (${value}) failed: ${String(cause)}`, 1, { cause });
   }

@@ -1,6 +1,6 @@
 /** Turns the flags of the `stack` commands into the options of compose/. */
-import { addAbortSignal } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
+import { readStandardInput } from '../../../base/input/files.ts';
+import { inputLimits } from '../../../base/input/limited.ts';
 import { parseDuration } from '../../../base/input/units.ts';
 import type { Target } from '../../../compose/deploy/target.ts';
 import type { Stack } from '../../../compose/read/load.ts';
@@ -19,7 +19,7 @@ export const fileFlags = `
 
 const surroundingsOf = ({ environment, signal, stdin, err }: Context): Surroundings => ({
   environment,
-  readInput: () => buffer(addAbortSignal(signal, stdin)),
+  readInput: () => readStandardInput({ stdin, signal }, inputLimits.project),
   warn: (line) => err.write(`${line}\n`),
 });
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import type { CaConfig, SwarmNode, TlsInfo } from '../../../base/engine-api/index.ts';
-import { readBytes } from '../../../base/input/files.ts';
+import { readSettingsFile } from '../../../base/input/files.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
@@ -52,7 +52,7 @@ async function rotate(context: Context, flags: Flags): Promise<void> {
   });
 }
 
-const readPem = (path: string): string | undefined => (path === '' ? undefined : readBytes(path).toString());
+const readPem = (path: string): string | undefined => (path === '' ? undefined : readSettingsFile(path));
 
 /** Shows how many nodes have new certificates. Ctrl-C ends the command, but not the rotation. */
 async function waitForRotation(context: Context, quiet: boolean): Promise<void> {

@@ -1,7 +1,7 @@
 /** The part of `swarm update` that changes the settings of HTTPS. */
 import type { HttpsSettings } from '../../../base/engine-api/index.ts';
 import { readHttps } from '../../../base/engine-client/https.ts';
-import { readTextFile } from '../../../base/input/files.ts';
+import { readSettingsFile } from '../../../base/input/files.ts';
 import { proxyName } from '../../../base/labels/index.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -17,7 +17,7 @@ export async function updateHttps(context: Context, flags: Flags): Promise<void>
   const root = flags.text('https-authority-root');
   const body: Partial<HttpsSettings> = {
     ...(flags.changed('https-authority') && { Authority: flags.text('https-authority') }),
-    ...(flags.changed('https-authority-root') && { AuthorityRoot: root && readTextFile(root, () => {}) }),
+    ...(flags.changed('https-authority-root') && { AuthorityRoot: root && readSettingsFile(root) }),
     ...(flags.changed('https-contact') && { Contact: flags.text('https-contact') }),
     ...(flags.changed('https-image') && { Image: flags.text('https-image') }),
   };

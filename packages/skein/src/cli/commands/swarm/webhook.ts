@@ -1,9 +1,10 @@
 /** The part of `swarm update` that sets the webhook, and `swarm test-alert`. */
+
 import { existsSync } from 'node:fs';
-import { text } from 'node:stream/consumers';
 import { CommandError } from '../../../base/command-error.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { readTextFile } from '../../../base/input/files.ts';
+import { readBytes, readStandardInput, textOf } from '../../../base/input/files.ts';
+import { inputLimits } from '../../../base/input/limited.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 
@@ -11,13 +12,15 @@ export const webhookFlag = `
   --alert-webhook string  Address that gets the alarms, or a file with it, or "-" to read it from STDIN (empty for none)`;
 
 /** No error quotes the value, which may be a mistyped secret. */
-async function addressOf(value: string, { stdin }: Context): Promise<string> {
+async function addressOf(value: string, context: Context): Promise<string> {
   if (value === '' || value.includes('://')) return value;
   if (value !== '-' && !existsSync(value))
     throw new CommandError(
       'invalid --alert-webhook: use an address that begins with https:// or http://, a file that exists, or -',
     );
-  const address = (value === '-' ? await text(stdin) : readTextFile(value, () => {})).trim();
+  const { settings } = inputLimits;
+  const bytes = value === '-' ? await readStandardInput(context, settings) : readBytes(value, settings);
+  const address = textOf('the input of --alert-webhook', bytes, () => {}).trim();
   if (address === '') throw new CommandError('the input of --alert-webhook is empty: to remove the webhook, use ""');
   return address;
 }

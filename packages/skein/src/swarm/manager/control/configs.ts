@@ -1,5 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { maxConfigBytes } from '../../../base/input/limited.ts';
 import { ConfigSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type ConfigSpec, ConfigSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Control } from '../types.ts';
@@ -7,9 +8,6 @@ import { find, get, startFrom } from './lookup.ts';
 import { checkFileName } from './names.ts';
 import type { ControlOptions } from './options.ts';
 import { checkTemplate, refuseUsed, relabel } from './payloads.ts';
-
-/** swarmkit api/validation: MaxConfigSize. */
-const maxConfigBytes = 1000 * 1024;
 
 type ConfigControl = Pick<Control, 'createConfig' | 'findConfig' | 'updateConfig' | 'removeConfig'>;
 

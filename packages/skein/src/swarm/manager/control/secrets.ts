@@ -1,5 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
+import { maxSecretBytes } from '../../../base/input/limited.ts';
 import { type Secret, SecretSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type SecretSpec, SecretSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
@@ -8,9 +9,6 @@ import { find, get, startFrom } from './lookup.ts';
 import { checkFileName } from './names.ts';
 import type { ControlOptions } from './options.ts';
 import { checkTemplate, refuseUsed, relabel } from './payloads.ts';
-
-/** swarmkit api/validation: MaxSecretSize. */
-const maxSecretBytes = 500 * 1024;
 
 type SecretControl = Pick<Control, 'createSecret' | 'findSecret' | 'updateSecret' | 'removeSecret'>;
 
