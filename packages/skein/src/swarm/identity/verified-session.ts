@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import type { ClientHttp2Stream } from 'node:http2';
+import type { ClientHttp2Stream, Http2Session } from 'node:http2';
 import {
   connect,
   createSecureContext,
@@ -8,6 +8,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { Code, ConnectError } from '@connectrpc/connect';
+import { noteRead, ReceiveWindow } from '../../base/network/receive-window.ts';
 import { SessionManager } from '../../base/network/session-manager.ts';
 import { verifyServer, withOwnLink } from './verification.ts';
 
@@ -38,6 +39,8 @@ export class VerifiedSessionManager extends SessionManager {
   readonly #sockets: { next: TLSSocket | undefined };
   readonly #closing = new AbortController();
   #opening: Promise<void> | undefined;
+  /** The connection that has answered last, and its bytes by then. */
+  #counted: { readonly session: Http2Session; bytes: number } | undefined;
 
   constructor(baseUrl: string, security: ConnectionSecurity) {
     const sockets: { next: TLSSocket | undefined } = { next: undefined };
@@ -64,6 +67,20 @@ export class VerifiedSessionManager extends SessionManager {
     // Node.js omits the brackets of an IPv6 address.
     const { host } = new URL(this.authority);
     return super.request(method, path, { ...headers, ':authority': host }, options);
+  }
+
+  /** Connect calls this for each piece of an answer, but without its size. */
+  override notifyResponseByteRead(stream: ClientHttp2Stream): void {
+    super.notifyResponseByteRead(stream);
+    const { session } = stream;
+    if (session === undefined || session.destroyed || session.closed) return;
+    const { bytesRead } = session.socket;
+    if (this.#counted?.session !== session) {
+      ReceiveWindow.attach(session);
+      this.#counted = { session, bytes: bytesRead };
+    }
+    noteRead(stream, bytesRead - this.#counted.bytes);
+    this.#counted.bytes = bytesRead;
   }
 
   override abort(reason?: Error): void {

@@ -22,6 +22,7 @@ import type { CallHandler } from './grpc-calls.ts';
 import type { ServerLimits } from './limits.ts';
 import { type Peer, peerKey, ping, remoteAddressOf } from './peer.ts';
 import type { RefusalLog } from './refusal-log.ts';
+import { UnreadRequests } from './unread-requests.ts';
 
 /** Time for calls in progress to end when a connection or the server closes. */
 const closeGraceMs = 1_000;
@@ -84,6 +85,7 @@ export class Connections {
   readonly #guests: ConnectionSet;
   readonly #nodes: ConnectionSet;
   readonly #managerStreams: ConnectionSet;
+  readonly #unread: UnreadRequests;
   /** Ends the handshake stage of a connection, by `connectionKey`. BOUNDED by `#handshakes`. */
   readonly #greeted = new Map<string, () => void>();
   /** BOUNDED by the number of nodes. */
@@ -100,6 +102,7 @@ export class Connections {
     this.#guests = new ConnectionSet(guests, anyOne);
     this.#nodes = new ConnectionSet(nodes, oldest);
     this.#managerStreams = new ConnectionSet(managerStreams, oldest);
+    this.#unread = new UnreadRequests(options.limits.unread);
   }
 
   /** Takes a new TCP connection, before its TLS handshake. */
@@ -213,6 +216,13 @@ export class Connections {
     const options = (isManager ? managerSession : nodeSession)(calls.calls);
     const session = this.#open(socket, subject, options, party.budget);
     if (isManager) session.setLocalWindowSize(managerWindowBytes);
+    this.#unread.add(session, () => {
+      this.#options.refusals.warn(
+        { peer: remoteAddressOf(socket), reason: 'too much unread data' },
+        'connection closed',
+      );
+      drop(session, socket);
+    });
     const leave = this.#nodes.add(nodeId, () => drop(session, socket));
     session.once('close', () => {
       leave();

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { Code } from '@connectrpc/connect';
 import { errorText, type Logger, retryMs, SkeinError } from '../../../base/index.ts';
+import { noteRead, ReceiveWindow } from '../../../base/network/receive-window.ts';
 import { managerRole } from '../../identity/index.ts';
 import { leaderTimeoutMs } from '../../replication/index.ts';
 import { forwardedIdentity, isForwarded } from './authorization.ts';
@@ -128,6 +129,7 @@ export class Forwarder implements CallHandler, Disposable {
       session.once('close', () => reject(new Error('connection closed')));
     });
     session.setLocalWindowSize(managerWindowBytes);
+    ReceiveWindow.attach(session);
     return session;
   }
 }
@@ -141,7 +143,9 @@ function pass(stream: ServerHttp2Stream, request: ClientHttp2Stream): void {
     if (stream.closed || stream.destroyed) return;
     const endStream = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
     stream.respond({ ...headers }, endStream ? { endStream } : { waitForTrailers: true });
-    if (!endStream) request.pipe(stream, { end: false });
+    if (endStream) return;
+    request.pipe(stream, { end: false });
+    request.on('data', (chunk: Buffer) => noteRead(request, chunk.length));
   });
   request.on('trailers', (received) => {
     trailers = received;
@@ -156,4 +160,5 @@ function pass(stream: ServerHttp2Stream, request: ClientHttp2Stream): void {
   stream.once('wantTrailers', () => stream.sendTrailers({ ...trailers }));
   stream.once('close', () => request.close(constants.NGHTTP2_CANCEL));
   stream.pipe(request);
+  stream.on('data', (chunk: Buffer) => noteRead(stream, chunk.length));
 }

@@ -11,6 +11,7 @@ import {
 } from '@connectrpc/connect';
 import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/connect/protocol';
 import { errorText, type Logger } from '../../../base/index.ts';
+import { noteRead } from '../../../base/network/receive-window.ts';
 import { connectCode, managerRole } from '../../identity/index.ts';
 import type { CallBudget, CallShare } from './call-budget.ts';
 import { refuse, webHeaders } from './grpc-headers.ts';
@@ -159,6 +160,7 @@ async function* requestBody(
       throw new ConnectError(errorText(error), connectCode(error));
     }
     meter.add(chunk);
+    noteRead(stream, chunk.length);
     yield chunk;
     // When a handler of a client stream reads on, it has finished the previous messages.
     if (kind === 'client_streaming' || kind === 'bidi_streaming') share.keep(meter.unfinishedBytes);

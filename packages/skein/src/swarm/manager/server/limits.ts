@@ -19,6 +19,14 @@ export interface CallLimits {
   readonly burst: number;
 }
 
+/** Limits for the data that all nodes together have sent through wide windows, and that nobody has read yet. */
+export interface UnreadLimits {
+  /** Above this, all windows are narrow. */
+  readonly narrowBytes: number;
+  /** Above this, the connections that hold the most are closed. */
+  readonly closeBytes: number;
+}
+
 export interface ServerLimits {
   /** Connections that have not finished their TLS handshake. Each costs about 50 KB. */
   readonly handshakes: ConnectionLimits & { readonly deadlineMs: number };
@@ -34,6 +42,7 @@ export interface ServerLimits {
   readonly managerStreams: ConnectionLimits;
   /** Per manager, which also passes on the calls of the nodes that are connected to it. */
   readonly managerCalls: CallLimits;
+  readonly unread: UnreadLimits;
 }
 
 /** A node uses one or two connections. The rest allows for connections that a network outage left behind. */
@@ -52,6 +61,7 @@ export const defaultLimits: ServerLimits = {
   nodeCalls: { calls: 1_100, requestBytes: 32 * 1024 * 1024, callsPerSecond: 50, burst: 1_200 },
   managerStreams: { total: Number.POSITIVE_INFINITY, perParty: 256 },
   managerCalls: { calls: 20_000, requestBytes: 256 * 1024 * 1024, callsPerSecond: 1_000, burst: 20_000 },
+  unread: { narrowBytes: 32 * 1024 * 1024, closeBytes: 256 * 1024 * 1024 },
 };
 
 /** Parties without a certificate may use at most this share of the process's file descriptors. */
