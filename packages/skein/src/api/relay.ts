@@ -12,16 +12,20 @@ import { NodeStatus_State, TaskState } from '../base/swarmkit/gen/types_pb.js';
 import type { Caller } from '../swarm/rpc/index.ts';
 import { containerIdOf } from '../tasks/executor/index.ts';
 import { keyOf, type Role, roleShape } from './access/index.ts';
-import { connectionOf } from './relay-connection.ts';
+import { connectionOf, framedConnectionOf } from './relay-connection.ts';
 import { remoteTask } from './remote-task.ts';
 import type { Call, Engine, Reply, Route } from './types.ts';
 
 const relayChannel = 'engine';
-/** From the node that answers. One HTTP request follows on the raw connection. */
+/** From the node that answers. One HTTP request follows: in frames if this has a payload, or else on the raw connection. */
 const opened = 1;
 
-/** Without a task, a worker asks. */
-const requestShape = z.object({ taskId: z.string().optional(), role: roleShape.optional() });
+/** Without a task, a worker asks. 0.4.0 ignores `framed`. */
+const requestShape = z.object({
+  taskId: z.string().optional(),
+  role: roleShape.optional(),
+  framed: z.boolean().optional(),
+});
 type RelayRequest = z.output<typeof requestShape>;
 
 const ofContainers = /^(GET \/containers\/:id\/(json|logs|stats|top|archive)|(HEAD|PUT) \/containers\/:id\/archive)$/;
@@ -68,17 +72,23 @@ async function askNode(engine: Engine, task: Task, call: Call, url: string, role
 }
 
 async function ask({ nodes }: Engine, nodeId: string, request: RelayRequest, call: Call, url: string): Promise<Reply> {
+  const isUpload = call.method === 'PUT';
   using failed = new DisposableStack();
   const channel = failed.use(
-    await nodes.channels.open(nodeId, relayChannel, JSON.parse(JSON.stringify(request)), call.signal),
+    await nodes.channels.open(
+      nodeId,
+      relayChannel,
+      JSON.parse(JSON.stringify({ ...request, framed: isUpload })),
+      call.signal,
+    ),
   );
-  await channel.expect(opened);
-  const connection = await connectionOf(channel);
+  const isFramed = (await channel.expect(opened)).length > 0;
+  const connection = isFramed ? framedConnectionOf(channel) : await connectionOf(channel);
   const { connection: _c, upgrade: _u, expect: _e, ...headers } = call.headers;
   const sent = sendRequest({ createConnection: () => connection, method: call.method, path: url, headers });
   // A later failure ends the answer's stream.
   sent.on('error', () => undefined);
-  if (call.method === 'PUT') call.body().pipe(sent);
+  if (isUpload) call.body().pipe(sent);
   else sent.end();
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   const kept = failed.move();
@@ -96,7 +106,7 @@ export interface Relayed {
 
 export function serveRelays(engine: Engine, serve: (connection: Duplex, relayed: Relayed) => void): void {
   engine.nodes.channels.serve(relayChannel, async (request, caller, channel) => {
-    const { taskId, role } = requestShape.parse(request);
+    const { taskId, role, framed } = requestShape.parse(request);
     if (taskId === undefined ? !hasSocket(engine, caller, role) : !engine.nodes.mayOrder(caller))
       throw new SkeinError('PermissionDenied', `node ${caller.nodeId} may not ask this node's engine`);
     const check = (route: Route, { parameters }: Call): void => {
@@ -105,8 +115,8 @@ export function serveRelays(engine: Engine, serve: (connection: Duplex, relayed:
       if (!isMeant || !(taskId === undefined ? ofCluster : ofContainers).test(keyOf(route)))
         throw new SkeinError('PermissionDenied', `nodes do not pass on ${keyOf(route)}`);
     };
-    await channel.send(opened);
-    serve(await connectionOf(channel), { nodeId: caller.nodeId, role, check });
+    await channel.send(opened, framed ? Buffer.from('framed') : undefined);
+    serve(framed ? framedConnectionOf(channel) : await connectionOf(channel), { nodeId: caller.nodeId, role, check });
     if (!channel.closed.aborted) await once(channel.closed, 'abort');
   });
 }
