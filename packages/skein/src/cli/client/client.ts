@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
@@ -11,8 +11,9 @@ import { jsonText } from '../../base/text/json-text.ts';
 import { clientApiVersion } from '../version.ts';
 import { checkedAnswer } from './answers.ts';
 import { defaultHost, type Host } from './host.ts';
+import type { WholeAnswer } from './pipeline.ts';
 import type { Environment } from './settings.ts';
-import { agentFor, dialer } from './transport.ts';
+import { dialer, type Transport, transportFor } from './transport.ts';
 
 /** An import would also load Node's client for fetch(), and every command would take 60 ms longer. */
 const { request } = process.getBuiltinModule('node:http');
@@ -28,6 +29,16 @@ const connectTimeoutMs = 30_000;
 const uploadHeaders = { 'Content-Type': 'application/x-tar', Connection: 'keep-alive' } as const;
 
 const movedPermanently = 301;
+const isRefusal = (status: number): boolean => status >= 400 || status === movedPermanently;
+
+/** The daemon answers these without waiting for a container or a client, so others may queue behind them. */
+const shortRequest =
+  /^(?:\/v[\d.]+)?\/(?:_ping|info|(?:services|tasks|nodes|networks|secrets|configs)(?:\/[\w.%-]+(?:\/update)?)?|distribution\/[\w.%/-]+|skein\/(?:stacks|volumes)\/check)$/;
+
+function headersOf({ body, stream, headers }: CallOptions): Record<string, string> {
+  const json = body !== undefined && { 'Content-Type': 'application/json' };
+  return { 'User-Agent': 'Skein-Client', ...(stream ? uploadHeaders : json), ...headers };
+}
 
 /** The engine redirects a path that is not in its clean form. The clean one would name another object. */
 function refusal(path: string, status: number, body: string): EngineError {
@@ -51,8 +62,8 @@ export class Client implements EngineClient, Disposable {
   readonly #host: Host | (() => Host);
   readonly #environment: Environment;
   #resolved: Host | undefined;
-  #agent: Promise<Agent> | undefined;
-  #opened: Agent | undefined;
+  #transport: Promise<Transport> | undefined;
+  #opened: Transport | undefined;
   readonly #signal: AbortSignal | undefined;
   #greeting: Promise<IncomingHttpHeaders> | undefined;
 
@@ -79,7 +90,7 @@ export class Client implements EngineClient, Disposable {
 
   /** Ends the ssh processes that wait for further requests. */
   [Symbol.dispose](): void {
-    if (this.#resolved?.kind === 'ssh') this.#opened?.destroy();
+    this.#opened?.logins?.[Symbol.dispose]();
   }
 
   /** @returns the newest API version that both sides support, negotiated with `GET /_ping` on the first call. */
@@ -93,11 +104,7 @@ export class Client implements EngineClient, Disposable {
   }
 
   #greet(): Promise<IncomingHttpHeaders> {
-    this.#greeting ??= this.#send('GET', '/_ping', {}).then(async ({ headers, body }) => {
-      // The connection is free for the next request once its body has been read.
-      await readText(body);
-      return headers;
-    });
+    this.#greeting ??= this.#whole('GET', '/_ping', {}).then(({ headers }) => headers);
     return this.#greeting;
   }
 
@@ -127,15 +134,34 @@ export class Client implements EngineClient, Disposable {
 
   /** Sends a request. @returns the reply's body as text. */
   async text(method: string, path: string, options: CallOptions = {}): Promise<string> {
-    const reply = await this.call(method, path, options);
-    return await readText(reply.body);
+    const { status, text } = await this.#whole(method, `/v${await this.version()}${path}`, options);
+    if (isRefusal(status)) throw refusal(path, status, text);
+    return text;
+  }
+
+  async #whole(method: string, path: string, options: CallOptions): Promise<WholeAnswer> {
+    const { logins } = await this.#open();
+    if (logins === undefined || options.signal !== undefined || options.stream || !shortRequest.test(path)) {
+      const { status, headers, body } = await this.#send(method, path, options);
+      return { status, headers, text: await readText(body) };
+    }
+    const body = options.body === undefined ? undefined : jsonText(options.body);
+    const sent = { method, path: path + queryText(options.query ?? {}), headers: headersOf(options), body };
+    return await logins.send(sent, this.#signal).catch((error: Error) => {
+      throw this.#signal?.aborted ? error : this.explain(error);
+    });
+  }
+
+  async #open(): Promise<Transport> {
+    this.#transport ??= transportFor(this.host, this.#environment);
+    this.#opened = await this.#transport;
+    return this.#opened;
   }
 
   /** Sends a request; the caller reads the body. @throws EngineError for an error or a redirect. */
   async call(method: string, path: string, options: CallOptions = {}): Promise<Reply> {
     const reply = await this.#send(method, `/v${await this.version()}${path}`, options);
-    if (reply.status >= 400 || reply.status === movedPermanently)
-      throw refusal(path, reply.status, await readText(reply.body));
+    if (isRefusal(reply.status)) throw refusal(path, reply.status, await readText(reply.body));
     return reply;
   }
 
@@ -161,16 +187,14 @@ export class Client implements EngineClient, Disposable {
 
   async #request(method: string, path: string, options: CallOptions): Promise<ClientRequest> {
     const { host } = this;
-    this.#agent ??= agentFor(host, this.#environment);
-    this.#opened = await this.#agent;
+    const { agent } = await this.#open();
     const signal = options.signal === undefined ? this.#signal : options.signal;
-    const json = options.body !== undefined && { 'Content-Type': 'application/json' };
     return request({
       ...(host.kind === 'tcp' ? { host: host.address, port: host.port } : { host: 'skein' }),
       method,
       path: path + queryText(options.query ?? {}),
-      agent: this.#opened,
-      headers: { 'User-Agent': 'Skein-Client', ...(options.stream ? uploadHeaders : json), ...options.headers },
+      agent,
+      headers: headersOf(options),
       ...(signal && { signal }),
     });
   }

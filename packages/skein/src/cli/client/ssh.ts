@@ -58,9 +58,6 @@ export class SshConnection extends Duplex {
     });
   }
 
-  /** Node's agent calls this when it reuses a connection. */
-  ref(): void {}
-
   override _read(): void {
     this.#ssh.stdout.resume();
   }

@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream';
 import type { SecureContext } from 'node:tls';
 import { CommandError } from '../../base/command-error.ts';
 import type { Host } from './host.ts';
+import type { Logins } from './logins.ts';
 import { type Environment, readUserFile } from './settings.ts';
 
 /** @returns a function that opens a connection. @throws CommandError if a TLS file cannot be read. */
@@ -29,12 +30,24 @@ export async function dialer(host: Host, environment: Environment): Promise<() =
   return () => secure.connect({ ...options, ...(!isIP(address) && { servername: address }) }).setNoDelay();
 }
 
-/** @returns an agent for HTTP requests. It reuses connections through ssh, since each one costs a login. */
-export async function agentFor(host: Host, environment: Environment): Promise<Agent> {
-  const keepAlive = host.kind === 'ssh';
-  const agent = new (process.getBuiltinModule('node:http').Agent)({ keepAlive });
-  agent.createConnection = await dialer(host, environment);
-  // Node's own version needs a TCP socket.
-  if (keepAlive) agent.keepSocketAlive = () => true;
-  return agent;
+export interface Transport {
+  readonly agent: Agent;
+  /** Only for ssh. */
+  readonly logins?: Logins;
+}
+
+/** A proxy may close an idle connection just as a request is sent, and most do so after 5 s or more. */
+const idleMs = 4_000;
+
+/** Connections over a network are used again, since each new one costs round trips. */
+export async function transportFor(host: Host, environment: Environment): Promise<Transport> {
+  const dial = await dialer(host, environment);
+  if (host.kind === 'ssh') {
+    const logins = new (await import('./logins.ts')).Logins(dial);
+    return { agent: logins.agent, logins };
+  }
+  const { Agent } = process.getBuiltinModule('node:http');
+  const agent = new Agent(host.kind === 'tcp' ? { keepAlive: true, timeout: idleMs } : {});
+  agent.createConnection = dial;
+  return { agent };
 }
