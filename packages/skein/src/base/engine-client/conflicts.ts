@@ -10,7 +10,9 @@ interface Versioned {
   readonly Version?: { readonly Index?: Int64 | null | undefined } | null | undefined;
 }
 
-export interface UpdateOptions {
+export interface UpdateOptions<Item> {
+  /** An earlier answer, which saves the first read. If it is outdated, the daemon refuses its version. */
+  readonly known?: Item;
   /** The new spec does not depend on the old one, so it also replaces one that has changed meanwhile. */
   readonly overwrites?: boolean;
 }
@@ -27,9 +29,9 @@ export const isConflict = (error: unknown): boolean =>
 
 export async function beginUpdate<Item extends Versioned>(
   read: () => Promise<Item>,
-  { overwrites = false }: UpdateOptions = {},
+  { overwrites = false, known }: UpdateOptions<Item> = {},
 ): Promise<Update<Item>> {
-  const first = await read();
+  const first = known ?? (await read());
   return {
     item: structuredClone(first),
     async commit(write) {

@@ -1,10 +1,10 @@
 import { CommandError } from '../command-error.ts';
-import type { EngineClient, Task } from '../engine-api/index.ts';
+import type { EngineClient, Service, SwarmNode, Task } from '../engine-api/index.ts';
 import { EngineError } from './errors.ts';
 
 type Ask = () => Promise<string | null | undefined>;
 
-/** Resolves the IDs of services and nodes to names, with one request per ID. Bounded by the number of tasks listed. */
+/** Resolves the IDs of services and nodes to names. It asks for each ID that no list has named. Bounded by the cluster's objects. */
 export class NameResolver {
   readonly #client: EngineClient;
   readonly #verbatim: boolean;
@@ -14,6 +14,14 @@ export class NameResolver {
   constructor(client: EngineClient, verbatim: boolean) {
     this.#client = client;
     this.#verbatim = verbatim;
+  }
+
+  /** Takes the names from lists, which cost one request each. */
+  learn(services: readonly Service[], nodes: readonly SwarmNode[]): this {
+    for (const { ID, Spec } of services) this.#known.set(`service ${ID}`, Promise.resolve(Spec?.Name || (ID ?? '')));
+    for (const { ID, Description } of nodes)
+      this.#known.set(`node ${ID}`, Promise.resolve(Description?.Hostname || (ID ?? '')));
+    return this;
   }
 
   /** @returns `web.1`, or `web.<node ID>` for a task of a global service. */

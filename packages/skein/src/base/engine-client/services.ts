@@ -12,7 +12,7 @@ export interface ServiceUpdate {
 export async function beginServiceUpdate(
   client: EngineClient,
   name: string,
-  options?: UpdateOptions,
+  options?: UpdateOptions<Service>,
 ): Promise<ServiceUpdate> {
   const read = () => client.get(`/services/${encodeURIComponent(name)}`, { query: { insertDefaults: 'false' } });
   const { item: service, commit } = await beginUpdate(read, options);

@@ -2,6 +2,7 @@ import { CommandError } from '../../base/command-error.ts';
 import type { NodeSpec, SwarmNode } from '../../base/engine-api/index.ts';
 import { beginUpdate } from '../../base/engine-client/conflicts.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
+import { together } from '../../base/engine-client/together.ts';
 import { keyValues } from '../../base/input/words.ts';
 import { type Context, command } from '../command/command.ts';
 import { inspectAll, type Listing, printList } from '../output/index.ts';
@@ -125,15 +126,13 @@ const ps = command(
   taskFlags,
   async (context, flags, names) => {
     const wanted = await Promise.all((names.length > 0 ? names : ['self']).map((name) => nodeReference(context, name)));
-    const nodes = await Promise.all(wanted.map((name) => context.client.get(nodePath(name))));
-    const tasks = await Promise.all(
-      nodes.map((node) =>
-        context.client.list('/tasks', {
-          query: { filters: filterQuery(flags.list('filter'), { node: [node.ID ?? ''] }) },
-        }),
-      ),
-    );
-    await printTasks(context, flags, tasks.flat());
+    const nodes = await together(wanted, (name) => context.client.get(nodePath(name)));
+    const tasks = together(nodes, (node) =>
+      context.client.list('/tasks', {
+        query: { filters: filterQuery(flags.list('filter'), { node: [node.ID ?? ''] }) },
+      }),
+    ).then((lists) => lists.flat());
+    await printTasks(context, flags, { tasks, nodes, services: () => context.client.list('/services') });
   },
 );
 

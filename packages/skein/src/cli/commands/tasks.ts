@@ -1,8 +1,9 @@
 import { evidenceIn } from '../../base/containers/evidence.ts';
 import { stepWaitIn } from '../../base/containers/task-waits.ts';
-import type { Task } from '../../base/engine-api/index.ts';
+import type { Service, SwarmNode, Task } from '../../base/engine-api/index.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
 import { awaitedBy } from '../../base/engine-client/progress.ts';
+import { inOrder } from '../../base/engine-client/together.ts';
 import { naturalOrder } from '../../base/text/natural-order.ts';
 import { printable } from '../../base/text/printable.ts';
 import type { Context } from '../command/command.ts';
@@ -73,9 +74,23 @@ export function imageWithoutDigest(image: string): string {
   return image.replace(/@sha256:[0-9a-f]{64}$/, '');
 }
 
+/** The requests for the names run beside the one for the tasks. */
+export interface Listed {
+  readonly tasks: Promise<readonly Task[]>;
+  readonly services: () => Promise<readonly Service[]> | readonly Service[];
+  /** By default all. */
+  readonly nodes?: readonly SwarmNode[];
+}
+
 /** Prints tasks sorted by slot, with a slot's older tasks indented below the newest. */
-export async function printTasks(context: Context, flags: Flags, tasks: readonly Task[]): Promise<void> {
-  const names = new NameResolver(context.client, flags.on('no-resolve'));
+export async function printTasks(context: Context, flags: Flags, listed: Listed): Promise<void> {
+  const isVerbatim = flags.on('no-resolve');
+  const [tasks, services, nodes] = await inOrder([
+    listed.tasks,
+    isVerbatim ? [] : listed.services(),
+    isVerbatim ? [] : (listed.nodes ?? context.client.list('/nodes')),
+  ]);
+  const names = new NameResolver(context.client, isVerbatim).learn(services, nodes);
   // docker always prints full IDs with --quiet.
   const full = flags.on('no-trunc') || flags.on('quiet');
   const labels = new Map<string, string>();

@@ -3,6 +3,7 @@
 import { CommandError } from '../../base/command-error.ts';
 import { releaseHas } from '../../base/defaults.ts';
 import { awaitHttps, mentionHttps } from '../../base/engine-client/https.ts';
+import { together } from '../../base/engine-client/together.ts';
 import { serviceWarningLines } from '../../base/labels/index.ts';
 import { checkServices, refuseMistakes } from '../convert/check.ts';
 import { serviceName } from '../convert/scope.ts';
@@ -17,10 +18,12 @@ import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
 import { OrderedDeployment } from './order.ts';
 import { certainLabels, requirePortScopes } from './port-scopes.ts';
-import { describePlanned, type ImageOptions, type PlannedService, planServices, writePlanned } from './services.ts';
+import { ReadAhead } from './read-ahead.ts';
+import { describePlanned, type ImageOptions, type PlannedService, planServices } from './services.ts';
 import { httpsWatchOf, remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
 import { noteTies, withLastingData } from './volumes.ts';
+import { writeServices } from './write.ts';
 import { type WriterOptions, withDeclaredWriters } from './writers.ts';
 
 export interface DeployOptions extends ImageOptions, Waiting, WriterOptions {
@@ -30,38 +33,46 @@ export interface DeployOptions extends ImageOptions, Waiting, WriterOptions {
 
 /** Brings the swarm to the state that the stack describes. @throws CommandError in docker's words. */
 export async function deployStack(target: Target, written: Stack, options: DeployOptions): Promise<void> {
-  const info = await target.client.get('/info');
+  const checksFirst = options.compose || target.isDryRun;
+  // Only the plan uses these answers. Removals and waits ask anew.
+  const lists = new ReadAhead(target.client);
+  const planning = { ...target, client: lists };
+  const asked = target.client.get('/info');
+  readForPlan(lists, written.name, options);
+  lists.begin([checksFirst && lists.list('/services'), options.compose && lists.list('/nodes')]);
+  const info = await asked;
   // A worker's error for the first network would not explain the problem.
   if (!info.Swarm?.ControlAvailable)
     throw new CommandError(
       'this node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again',
     );
-  await requirePortScopes(target.client, certainLabels(written));
+  await requirePortScopes(lists, certainLabels(written));
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
-  if (written.mistakes.length > 0 && (await labelled(target.client, '/services', written.name)).length === 0)
+  if (written.mistakes.length > 0 && (await labelled(lists, '/services', written.name)).length === 0)
     refuseMistakes(written);
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
-  const checksFirst = options.compose || target.isDryRun;
-  if (checksFirst) await checkWithManager(target.client, withoutBuildSecrets(written), options);
-  const declared = await withDeclaredWriters(target, written, options);
-  const stack = options.compose ? await withLastingData(target, declared, options) : declared;
+  if (checksFirst) await checkWithManager(lists, withoutBuildSecrets(written), options);
+  const declared = await withDeclaredWriters(planning, written, options);
+  const stack = options.compose ? await withLastingData(planning, declared, options) : declared;
   const prefersReleased = releaseHas(info.Defaults?.Swarm ?? '', 'released-images');
-  const chosen = await withChosenBuilds(target, stack, { ...options, prefersReleased });
-  const built = await BuiltImages.build(target, chosen, options.credentials);
-  await deployNetworks(target, stack);
+  const chosen = await withChosenBuilds(planning, stack, { ...options, prefersReleased });
+  const built = await BuiltImages.build(planning, chosen, options.credentials);
+  // A build takes long, so the lists are read again after it.
+  readForPlan(lists, written.name, options);
+  await deployNetworks(planning, stack);
   const [secrets, configs] = [
-    new Versions(target, 'secret', withoutBuildSecrets(stack)),
-    new Versions(target, 'config', stack),
+    new Versions(planning, 'secret', withoutBuildSecrets(stack)),
+    new Versions(planning, 'config', stack),
   ];
   await secrets.deploy(options.compose);
   await configs.deploy(options.compose);
-  const plan = await planServices(target, chosen, { ...options, secrets, configs, built });
-  await requirePortScopes(target.client, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
+  const plan = await planServices(planning, chosen, { ...options, secrets, configs, built });
+  await requirePortScopes(lists, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
   // The manager warns only of the services that are written. Without the check, it may still refuse a label.
   const ofServices = checksFirst ? plan.flatMap(({ spec }) => serviceWarningLines(spec)) : [];
   for (const line of [...objectWarningLines(stack), ...ofServices]) target.reporter.warn(line);
-  if (options.compose) await keepUnchanged(target, stack, plan);
+  if (options.compose) await keepUnchanged(planning, stack, plan);
   // Only now, so that a missing network or secret removes nothing. New services may need the ports of the old ones.
   if (options.prune) await prune(target, stack);
   if (target.isDryRun) {
@@ -71,8 +82,8 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   }
   if (options.compose) await new OrderedDeployment(target, stack, plan, options).run();
   else await deployAtOnce(target, plan, options);
-  await secrets.removeUnused();
-  await configs.removeUnused();
+  await secrets.removeUnused(target);
+  await configs.removeUnused(target);
   if (options.compose) await noteTies(target, plan);
   await (options.detach ? mentionHttps : awaitHttps)(
     httpsWatchOf(target, options),
@@ -80,15 +91,24 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   );
 }
 
+function readForPlan(lists: ReadAhead, stack: string, { compose }: DeployOptions): void {
+  lists.begin([
+    labelled(lists, '/services', stack),
+    labelled(lists, '/networks', stack),
+    ...(['/networks', '/secrets', '/configs'] as const).map((path) => lists.list(path)),
+    compose && labelled(lists, '/tasks', stack),
+  ]);
+}
+
 async function prune(target: Target, { name, services, inactive }: Stack): Promise<void> {
   const kept = new Set([...Object.keys(services), ...inactive].map((key) => serviceName(name, key)));
-  for (const service of await labelled(target.client, '/services', name))
-    if (!kept.has(nameOf(service))) await remove(target, 'service', nameOf(service), service.ID ?? '');
+  const unused = (await labelled(target.client, '/services', name)).filter((service) => !kept.has(nameOf(service)));
+  await together(unused, (service) => remove(target, 'service', nameOf(service), service.ID ?? ''));
 }
 
 async function deployAtOnce(target: Target, plan: readonly PlannedService[], waiting: Waiting): Promise<void> {
   const failures = waiting.detach ? undefined : await Failures.watch(target, waiting, longPatienceMs, plan);
   const ids: string[] = [];
-  for (const service of plan) ids.push(await writePlanned(target, service));
+  await writeServices(target, plan, { isChecked: false }, (_service, id) => ids.push(id));
   await failures?.waitForAll(ids);
 }

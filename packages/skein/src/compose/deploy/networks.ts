@@ -1,5 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { Network, NetworkCreate } from '../../base/engine-api/index.ts';
+import { together } from '../../base/engine-client/together.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import { isUserDefined, networkName, networkRequest, usedNetworks } from '../convert/objects.ts';
 import { swarmName } from '../convert/scope.ts';
@@ -13,7 +14,8 @@ export async function deployNetworks(target: Target, file: ComposeFile): Promise
   const { client, stack } = target;
   const { networks } = file;
   const used = usedNetworks(file);
-  for (const key of used) if (networks[key]?.external?.external) await checkExternal(target, networks[key].name ?? key);
+  const external = [...used].filter((key) => networks[key]?.external?.external);
+  await together(external, (key) => checkExternal(target, networks[key]?.name ?? key));
   const existing = await labelled(client, '/networks', stack);
   for (const key of used) {
     const name = networkName(stack, key, networks[key]);

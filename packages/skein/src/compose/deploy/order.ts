@@ -6,12 +6,14 @@ import { mayFinish } from '../../base/containers/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { activeNodes, awaitedBy, readProgress } from '../../base/engine-client/progress.ts';
 import { requireSchedule } from '../../base/engine-client/schedule.ts';
+import { inOrder } from '../../base/engine-client/together.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
 import { isJob } from './changes.ts';
 import { Failures, hasFailed, runsForever, shortPatienceMs, type Waiting } from './failures.ts';
-import { type PlannedService, writePlanned } from './services.ts';
+import type { PlannedService } from './services.ts';
 import type { Target } from './target.ts';
+import { writeServices } from './write.ts';
 
 const pollMs = 300;
 /** A task stays in the state `starting` until it is healthy. Its container runs after this time. */
@@ -72,7 +74,8 @@ export class OrderedDeployment {
       ? await Failures.watch(this.#target, this.#options, shortPatienceMs, this.#waiting)
       : undefined;
     for (;;) {
-      for (const service of this.#waiting.filter(({ key }) => this.#mayBegin(key))) await this.#write(service);
+      const ready = this.#waiting.filter(({ key }) => this.#mayBegin(key));
+      await writeServices(this.#target, ready, { isChecked: true }, (service, id) => this.#noteWritten(service, id));
       if (!failures || (detach && this.#waiting.length === 0)) return;
       await this.#observe(failures);
       const all = [...this.#written.values()];
@@ -105,8 +108,7 @@ export class OrderedDeployment {
     return uses.length > 0 && uses.every(({ required }) => !required);
   }
 
-  async #write(service: PlannedService): Promise<void> {
-    const id = await writePlanned(this.#target, service);
+  #noteWritten(service: PlannedService, id: string): void {
     this.#waiting = this.#waiting.filter((other) => other !== service);
     const stages = { isStarted: false, isReady: false, isStable: false };
     this.#written.set(service.key, { id, service, since: new Map(), problem: undefined, ...stages });
@@ -114,9 +116,11 @@ export class OrderedDeployment {
 
   async #observe(failures: Failures): Promise<void> {
     const { client, stack, reporter } = this.#target;
-    const nodes = activeNodes(await client.list('/nodes'));
     // In this order: a rollback makes the old tasks up to date again, and a paused update needs its failed task.
-    const current = await labelled(client, '/tasks', stack, ['_up-to-date=true']);
+    const [nodes, current] = await inOrder([
+      client.list('/nodes').then(activeNodes),
+      labelled(client, '/tasks', stack, ['_up-to-date=true']),
+    ]);
     const services = await labelled(client, '/services', stack);
     const tasks = await labelled(client, '/tasks', stack);
     for (const progress of this.#written.values()) {

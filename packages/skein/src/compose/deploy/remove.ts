@@ -4,6 +4,7 @@ import { CommandError } from '../../base/command-error.ts';
 import { dependsOnLabel } from '../../base/containers/compose-labels.ts';
 import type { Network, Service, Task } from '../../base/engine-api/index.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
+import { together } from '../../base/engine-client/together.ts';
 import { byName, labelled, nameOf } from '../stack-objects.ts';
 import { remove, type Target } from './target.ts';
 
@@ -24,15 +25,8 @@ export async function removeStack(target: Target): Promise<string[]> {
     const found: Part[] = await labelled(target.client, `/${kind}s`, target.stack);
     const waves = dependentsFirst(found.sort(byName));
     for (const wave of waves) {
-      for (const item of wave) {
-        isEmpty = false;
-        try {
-          await remove(target, kind, nameOf(item), item.ID ?? item.Id ?? '');
-        } catch (error) {
-          if (!(error instanceof CommandError)) throw error;
-          failures.push(`Failed to remove ${kind} ${nameOf(item)}: ${error.message}`);
-        }
-      }
+      isEmpty &&= wave.length === 0;
+      failures.push(...(await together(wave, (item) => tryToRemove(target, kind, item))).flat());
       if (wave === waves.at(-1)) continue;
       if (failures.length > 0) return [...failures, 'The rest of the stack stays, because services depend on it'];
       await untilStopped(
@@ -43,6 +37,17 @@ export async function removeStack(target: Target): Promise<string[]> {
   }
   if (isEmpty) target.reporter.warn(`Nothing found in stack: ${target.stack}`);
   return failures;
+}
+
+/** @returns the error, if there is one. */
+async function tryToRemove(target: Target, kind: (typeof kinds)[number], item: Part): Promise<string[]> {
+  try {
+    await remove(target, kind, nameOf(item), item.ID ?? item.Id ?? '');
+    return [];
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return [`Failed to remove ${kind} ${nameOf(item)}: ${error.message}`];
+  }
 }
 
 const dependenciesOf = ({ Spec }: Part): string[] => Spec?.Labels?.[dependsOnLabel]?.split(',') ?? [];

@@ -60,7 +60,7 @@ function whyItStays(service: Service): string | undefined {
   return isSame ? 'its previous spec is the same' : undefined;
 }
 
-async function rollBack(target: Target, { ID, Spec }: Service): Promise<void> {
-  const warnings = await updateService(target, ID ?? '', Spec ?? {}, { query: { rollback: 'previous' } });
+async function rollBack(target: Target, service: Service): Promise<void> {
+  const warnings = await updateService(target, service, service.Spec ?? {}, { query: { rollback: 'previous' } });
   for (const warning of warnings) target.reporter.warn(warning);
 }

@@ -3,6 +3,7 @@
 import type { Service, ServiceSpec } from '../../base/engine-api/index.ts';
 import { familiarImage, resolveDigest } from '../../base/engine-client/images.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
+import { inOrder, together } from '../../base/engine-client/together.ts';
 import { inService } from '../convert/check.ts';
 import { imageLabel, serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
@@ -11,7 +12,7 @@ import type { BuiltImages } from './build.ts';
 import type { Credentials } from './build-sources.ts';
 import { type Change, changesOf, describe, isJob, isPaused, modeOf, ranAgain, restartsTasks } from './changes.ts';
 import { postponeIpv4Labels } from './port-scopes.ts';
-import { create, failing, remove, type Target, updateService } from './target.ts';
+import { create, failing, remove, type Target, updateService, type Writing } from './target.ts';
 import type { Versions } from './versions.ts';
 
 /** `replace` removes the service first. `keep` leaves it alone, with the spec that a rollback returns to. */
@@ -61,10 +62,11 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
     key,
     spec: inService(key, () => specOf(stack, key, options)),
   }));
-  const services = await labelled(target.client, '/services', stack.name);
-  const networks = await networkNames(target.client);
-  const plan: PlannedService[] = [];
-  for (const { key, spec } of specs) {
+  const [services, networks] = await inOrder([
+    labelled(target.client, '/services', stack.name),
+    networkNames(target.client),
+  ]);
+  return await together(specs, async ({ key, spec }): Promise<PlannedService> => {
     const name = nameOf(spec);
     const existing = services.find((service) => nameOf(service) === name);
     // Unchanged tasks keep running.
@@ -75,9 +77,8 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
     const found = existing ? changesOf(existing.Spec, compared, networks) : [];
     const { changes, warnings } = postponeIpv4Labels(stack.services[key] ?? {}, spec, found);
     const action = existing ? 'update' : 'create';
-    plan.push({ key, name, spec, existing, changes, ...image, warnings: [...image.warnings, ...warnings], action });
-  }
-  return plan;
+    return { key, name, spec, existing, changes, ...image, warnings: [...image.warnings, ...warnings], action };
+  });
 }
 
 function specOf(stack: Stack, key: string, options: PlanOptions): ServiceSpec {
@@ -127,7 +128,7 @@ async function prepareImage(
 }
 
 /** Creates or updates a service. @returns its ID. */
-export async function writePlanned(target: Target, service: PlannedService): Promise<string> {
+export async function writePlanned(target: Writing, service: PlannedService): Promise<string> {
   const { name, spec, existing, headers, action } = service;
   const { reporter } = target;
   const id = existing?.ID ?? '';
@@ -136,9 +137,9 @@ export async function writePlanned(target: Target, service: PlannedService): Pro
     for (const warning of service.warnings) reporter.warn(warning);
     return id;
   }
-  if (action === 'update') {
+  if (action === 'update' && existing) {
     reporter.say(`Updating service ${name} (id: ${id})`);
-    const answer = await failing(`update service ${name}`, updateService(target, id, spec, { headers }));
+    const answer = await failing(`update service ${name}`, updateService(target, existing, spec, { headers }));
     for (const warning of [...service.warnings, ...answer]) reporter.warn(warning);
     return id;
   }

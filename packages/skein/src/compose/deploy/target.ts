@@ -1,5 +1,5 @@
 import { CommandError } from '../../base/command-error.ts';
-import type { CallOptions, EngineClient, PostRoutes, ServiceSpec } from '../../base/engine-api/index.ts';
+import type { CallOptions, EngineClient, PostRoutes, Service, ServiceSpec } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import type { HttpsWatch } from '../../base/engine-client/https.ts';
 import { beginServiceUpdate } from '../../base/engine-client/services.ts';
@@ -17,9 +17,12 @@ export interface Target {
   readonly isDryRun: boolean;
 }
 
+/** What a change needs of its target. */
+export type Writing = Pick<Target, 'client' | 'isDryRun'> & { readonly reporter: Pick<Reporter, 'say' | 'warn'> };
+
 /** @returns the daemon's answer, or undefined in a dry run. */
 export async function create<Created extends Kind>(
-  { client, reporter, isDryRun }: Target,
+  { client, reporter, isDryRun }: Writing,
   kind: Created,
   body: PostRoutes[`/${Created}s/create`]['body'],
   headers = {},
@@ -30,7 +33,7 @@ export async function create<Created extends Kind>(
 }
 
 export async function remove(
-  { client, reporter, isDryRun }: Target,
+  { client, reporter, isDryRun }: Writing,
   kind: Kind,
   name: string,
   id: string,
@@ -39,14 +42,14 @@ export async function remove(
   if (!isDryRun) await client.text('DELETE', `/${kind}s/${id}`);
 }
 
-/** Replaces whatever spec the service has now. @returns the daemon's warnings. */
+/** Replaces whatever spec the service has now. @param known as it was listed. @returns the daemon's warnings. */
 export async function updateService(
-  { client }: Target,
-  id: string,
+  { client }: Writing,
+  known: Service,
   spec: ServiceSpec,
   options: Pick<CallOptions, 'query' | 'headers'>,
 ): Promise<string[]> {
-  const { write } = await beginServiceUpdate(client, id, { overwrites: true });
+  const { write } = await beginServiceUpdate(client, known.ID ?? '', { overwrites: true, known });
   return await write(spec, options);
 }
 

@@ -8,6 +8,7 @@ import type { ConfigReference, DataObject, DataSpec, SecretReference } from '../
 import { isConflict } from '../../base/engine-client/conflicts.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
+import { together } from '../../base/engine-client/together.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import { asEmptyFile, fileSpec, isEmptyFile } from '../convert/objects.ts';
 import { scoped } from '../convert/scope.ts';
@@ -23,6 +24,9 @@ const maxNameLength = 64;
 const fileMode = 0o444;
 
 const firstNameOf = (item: DataObject): string => item.Spec?.Labels?.[versionLabel] ?? '';
+
+const named = (spec: DataSpec, name: string): DataSpec =>
+  name === nameOf(spec) ? spec : { ...spec, Name: name, Labels: { ...spec.Labels, [versionLabel]: nameOf(spec) } };
 
 export class Versions {
   readonly #target: Target;
@@ -45,11 +49,14 @@ export class Versions {
     this.#existing = (await this.#target.client.list(`/${this.#kind}s`)).sort(
       (left, right) => created(right) - created(left),
     );
+    const own: { key: string; spec: DataSpec }[] = [];
     for (const [key, item] of Object.entries(this.#declared)) {
       const found = this.#existing.find((each) => nameOf(each) === this.#firstName(key));
-      if (!item.external?.external) this.#chosen.set(key, await this.#choose(this.#specOf(key, item, compose)));
+      if (!item.external?.external) own.push({ key, spec: this.#specOf(key, item, compose) });
       else if (found) this.#chosen.set(key, { name: nameOf(found), id: found.ID ?? '' });
     }
+    const same = await together(own, ({ spec }) => this.#withSameData(spec));
+    for (const [index, { key, spec }] of own.entries()) this.#chosen.set(key, await this.#choose(spec, same[index]));
   }
 
   /** @returns the API's references to a service's secrets or configs, sorted by the names of their first versions. */
@@ -73,8 +80,8 @@ export class Versions {
       });
   }
 
-  /** Removes the earlier versions that no service has, no rollback returns to, and no task still uses. */
-  async removeUnused(): Promise<void> {
+  /** Removes the earlier versions that no service has, no rollback returns to, and no task still uses. @param target its lists are current. */
+  async removeUnused(target: Target): Promise<void> {
     const chosen = new Set([...this.#chosen.values()].map(({ name }) => name));
     // A first version with a name from the Compose file may be known to others.
     const unnamed = Object.entries(this.#declared).filter(([, { name, external }]) => !name && !external?.external);
@@ -83,8 +90,8 @@ export class Versions {
       .filter((item) => this.#isOwn(item) && !chosen.has(nameOf(item)))
       .filter((item) => firstNameOf(item) !== '' || firstNames.has(nameOf(item)));
     if (earlier.length === 0) return;
-    const services = await this.#target.client.list('/services');
-    const tasks = (await this.#target.client.list('/tasks')).filter((task) => !hasEnded(stateOf(task)));
+    const services = await target.client.list('/services');
+    const tasks = (await target.client.list('/tasks')).filter((task) => !hasEnded(stateOf(task)));
     const used = new Set(
       [
         ...services.flatMap(({ Spec, PreviousSpec }) => [Spec?.TaskTemplate, PreviousSpec?.TaskTemplate]),
@@ -97,7 +104,7 @@ export class Versions {
     );
     for (const item of earlier.filter(({ ID }) => !used.has(ID))) {
       try {
-        await remove(this.#target, this.#kind, nameOf(item), item.ID ?? '');
+        await remove(target, this.#kind, nameOf(item), item.ID ?? '');
       } catch (error) {
         if (!(error instanceof EngineError)) throw error;
         this.#target.reporter.warn(`Failed to remove ${this.#kind} ${nameOf(item)}: ${error.message}`);
@@ -115,23 +122,27 @@ export class Versions {
     return asEmptyFile(spec);
   }
 
-  async #choose(spec: DataSpec): Promise<{ name: string; id: string }> {
-    const first = nameOf(spec);
-    const named = (name: string): DataSpec =>
-      name === first ? spec : { ...spec, Name: name, Labels: { ...spec.Labels, [versionLabel]: first } };
-    const versions = this.#versionsOf(first);
-    for (const item of versions) {
-      if (!(await this.#update(item, named(nameOf(item))))) continue;
+  async #withSameData(spec: DataSpec): Promise<DataObject | undefined> {
+    for (const item of this.#versionsOf(nameOf(spec)))
+      if (await this.#update(item, named(spec, nameOf(item)))) return item;
+    return undefined;
+  }
+
+  /** @param same the version that has this data already. */
+  async #choose(spec: DataSpec, same: DataObject | undefined): Promise<{ name: string; id: string }> {
+    if (same) {
       if (isEmptyFile(spec))
-        this.#target.reporter.warn(`${this.#kind} ${nameOf(item)} keeps its data, because its file is empty`);
-      return { name: nameOf(item), id: item.ID ?? '' };
+        this.#target.reporter.warn(`${this.#kind} ${nameOf(same)} keeps its data, because its file is empty`);
+      return { name: nameOf(same), id: same.ID ?? '' };
     }
+    const first = nameOf(spec);
+    const versions = this.#versionsOf(first);
     if (!versions.every((item) => this.#isOwn(item)))
       throw new CommandError(
         `${this.#kind} ${first} has other data, and does not belong to this stack: remove it, choose another name, or declare it as external`,
       );
     const name = versions.length === 0 ? first : this.#nextName(first, versions);
-    return { name, id: (await create(this.#target, this.#kind, named(name)))?.ID ?? '' };
+    return { name, id: (await create(this.#target, this.#kind, named(spec, name)))?.ID ?? '' };
   }
 
   /** Updates the labels of a version. @returns false if it has other data. */

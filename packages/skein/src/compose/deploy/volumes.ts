@@ -3,6 +3,7 @@ import { CommandError } from '../../base/command-error.ts';
 import { plannedNodeLabel } from '../../base/containers/compose-labels.ts';
 import type { EngineClient, ServiceSpec, VolumeCheck } from '../../base/engine-api/index.ts';
 import { resolveDigest } from '../../base/engine-client/images.ts';
+import { together as atOnce } from '../../base/engine-client/together.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import { serviceName } from '../convert/scope.ts';
 import { serviceSpec } from '../convert/service.ts';
@@ -49,15 +50,13 @@ async function specsToCheck(client: EngineClient, stack: Stack, options: ImageOp
     (await client.list('/nodes')).map(({ Description }) => JSON.stringify(Description?.Platform)),
   );
   const asksRegistry = platforms.size > 1 && resolveImage !== 'never';
-  const specs: ServiceSpec[] = [];
-  for (const [key, { build, image = '', volumes = [] }] of Object.entries(stack.services)) {
+  return await atOnce(Object.entries(stack.services), async ([key, { build, image = '', volumes = [] }]) => {
     const spec = serviceSpec(stack.name, key, stack);
-    // The planning of the services asks again, and warns about a registry that does not answer.
+    // The planning of the services warns about a registry that does not answer.
     if (asksRegistry && !build && volumes.length > 0)
       await resolveDigest(client, spec, withRegistryAuth ? credentials(image) : {});
-    specs.push(spec);
-  }
-  return specs;
+    return spec;
+  });
 }
 
 /**

@@ -1,6 +1,7 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { PortConfig, Service } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { inOrder } from '../../../base/engine-client/together.ts';
 import { keyForPort, skeinLabels } from '../../../base/labels/index.ts';
 import { naturalOrder } from '../../../base/text/natural-order.ts';
 import { printable } from '../../../base/text/printable.ts';
@@ -116,7 +117,7 @@ export const ps = command(
   async (context, flags, names) => {
     const matching = (filter: Record<string, string[]>) =>
       context.client.list('/services', { query: { filters: filterQuery([], filter) } });
-    const services = [...(await matching({ name: names, id: [] })), ...(await matching({ id: names }))];
+    const services = (await inOrder([matching({ name: names, id: [] }), matching({ id: names })])).flat();
     const missing: string[] = [];
     const ids = names.flatMap((name) => {
       const match =
@@ -127,8 +128,8 @@ export const ps = command(
     });
     if (ids.length > 0) {
       const filters = filterQuery(await nodeFilter(context, flags.list('filter')), { service: ids });
-      const tasks = await context.client.list('/tasks', { query: { filters } });
-      await printTasks(context, flags, tasks);
+      const tasks = context.client.list('/tasks', { query: { filters } });
+      await printTasks(context, flags, { tasks, services: () => services });
       // A refused update leaves no trace in the tasks.
       for (const { ID, Spec, UpdateStatus } of new Map(services.map((each) => [each.ID, each])).values())
         if (

@@ -1,7 +1,10 @@
 import { CommandError } from '../../../base/command-error.ts';
+import type { Service, Task } from '../../../base/engine-api/index.ts';
 import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { NameResolver } from '../../../base/engine-client/names.ts';
+import { inOrder } from '../../../base/engine-client/together.ts';
 import { printable } from '../../../base/text/printable.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -29,6 +32,8 @@ export const logs = command(
   async (context, flags, [name = '']) => {
     const source = await findSource(context, name);
     const raw = flags.on('raw');
+    // This comes first, because a request beside the stream would need another login through ssh.
+    const formatter = raw || source.tty ? undefined : await LineFormatter.load(context, flags, source);
     const { body } = await context.client.call('GET', `/${source.kind}s/${source.id}/logs`, {
       query: {
         stdout: true,
@@ -42,7 +47,6 @@ export const logs = command(
       },
     });
     if (source.tty) return await copy(body, context.out);
-    const formatter = raw ? undefined : new LineFormatter(context, flags, source.slotWidth);
     await demultiplex(body, async (stream, piece) => {
       const target = stream === 'stdout' ? context.out : context.err;
       await writeTo(target, formatter ? verbatim(await formatter.format(piece.toString())) : piece);
@@ -56,6 +60,8 @@ interface Source {
   readonly tty: boolean;
   /** Number of digits of the highest slot, for padding names. */
   readonly slotWidth: number;
+  readonly service?: Service;
+  readonly task?: Task;
 }
 
 async function findSource(context: Context, name: string): Promise<Source> {
@@ -63,6 +69,7 @@ async function findSource(context: Context, name: string): Promise<Source> {
     const service = await context.client.get(`/services/${encodeURIComponent(name)}`);
     return {
       kind: 'service',
+      service,
       id: service.ID ?? '',
       tty: service.Spec?.TaskTemplate?.ContainerSpec?.TTY === true,
       slotWidth: String(service.Spec?.Mode?.Replicated?.Replicas || 1).length,
@@ -72,7 +79,7 @@ async function findSource(context: Context, name: string): Promise<Source> {
   }
   try {
     const task = await context.client.get(`/tasks/${encodeURIComponent(name)}`);
-    return { kind: 'task', id: task.ID ?? '', tty: task.Spec?.ContainerSpec?.TTY === true, slotWidth: 1 };
+    return { kind: 'task', task, id: task.ID ?? '', tty: task.Spec?.ContainerSpec?.TTY === true, slotWidth: 1 };
   } catch (error) {
     if (!(error instanceof EngineError) || error.status !== 404) throw error;
     throw new CommandError(`no such task or service: ${name}`, 1, { cause: error });
@@ -90,10 +97,28 @@ class LineFormatter {
   /** Bounded by the service's tasks. */
   readonly #tasks = new Map<string, Promise<string>>();
 
-  constructor(context: Context, flags: Flags, slotWidth: number) {
+  readonly #listed: ReadonlyMap<Task['ID'], Task>;
+
+  /** Lists the present tasks and their nodes. Later tasks cost a request each. */
+  static async load(context: Context, flags: Flags, { service, task, id, slotWidth }: Source): Promise<LineFormatter> {
+    const { client } = context;
+    const isVerbatim = flags.on('no-resolve');
+    const [tasks, nodes, services] = await inOrder([
+      task ? [task] : client.list('/tasks', { query: { filters: filterQuery([], { service: [id] }) } }),
+      isVerbatim ? [] : client.list('/nodes'),
+      service
+        ? [service]
+        : client.list('/services', { query: { filters: filterQuery([], { id: [task?.ServiceID ?? ''] }) } }),
+    ]);
+    const names = new NameResolver(client, isVerbatim).learn(services, nodes);
+    return new LineFormatter(context, flags, slotWidth, names, tasks);
+  }
+
+  private constructor(context: Context, flags: Flags, slotWidth: number, names: NameResolver, tasks: readonly Task[]) {
     this.#context = context;
     this.#flags = flags;
-    this.#names = new NameResolver(context.client, flags.on('no-resolve'));
+    this.#names = names;
+    this.#listed = new Map(tasks.map((task) => [task.ID, task]));
     this.#slotWidth = slotWidth;
   }
 
@@ -132,7 +157,7 @@ class LineFormatter {
   }
 
   async #label(id: string, node: string): Promise<string> {
-    const task = await this.#context.client.get(`/tasks/${encodeURIComponent(id)}`);
+    const task = this.#listed.get(id) ?? (await this.#context.client.get(`/tasks/${encodeURIComponent(id)}`));
     const name = await this.#names.task(task);
     const shown = this.#flags.on('no-trunc') ? id : shortId(id);
     const slot = String(task.Slot || '');

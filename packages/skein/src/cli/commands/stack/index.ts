@@ -60,9 +60,11 @@ export const stackPs = command(
   'List the tasks in the stack',
   taskFlags,
   async (context, flags, [name = '']) => {
-    const tasks = await labelled(context.client, '/tasks', checkedName(name), flags.list('filter'));
-    if (tasks.length === 0) throw new CommandError(`nothing found in stack: ${name}`);
-    await printTasks(context, flags, tasks);
+    const tasks = labelled(context.client, '/tasks', checkedName(name), flags.list('filter')).then((found) => {
+      if (found.length === 0) throw new CommandError(`nothing found in stack: ${name}`);
+      return found;
+    });
+    await printTasks(context, flags, { tasks, services: () => labelled(context.client, '/services', name) });
   },
 );
 

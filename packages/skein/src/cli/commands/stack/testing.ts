@@ -5,7 +5,13 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
-import { type Network, parseAnswer, type Service, type ServiceSpec } from '../../../base/engine-api/index.ts';
+import {
+  type Network,
+  parseAnswer,
+  type Service,
+  type ServiceSpec,
+  type Task,
+} from '../../../base/engine-api/index.ts';
 import { run } from '../../index.ts';
 
 /** The result of a command. */
@@ -21,14 +27,22 @@ interface Request {
   readonly body: ServiceSpec;
 }
 
-type Stored = Service & Network;
+type Stored = Service & Network & Omit<Task, 'Spec'>;
 
-const kinds = ['networks', 'secrets', 'configs', 'services'];
+const kinds = ['networks', 'secrets', 'configs', 'services', 'tasks', 'nodes'];
+
+/** A frame of standard output, with details. */
+function logLine({ ID, NodeID }: Stored): Buffer {
+  const line = `com.docker.swarm.node.id=${NodeID},com.docker.swarm.task.id=${ID} hello\n`;
+  return Buffer.concat([Buffer.of(1, 0, 0, 0, 0, 0, 0, line.length), Buffer.from(line)]);
+}
 
 /** An engine that contains only what was created in it. */
 export class RecordingEngine implements AsyncDisposable {
   /** Requests that create or change something, in order. */
   readonly requests: Request[] = [];
+  /** Its updates are refused. */
+  refused = '';
   readonly #objects = new Map<string, Stored[]>(kinds.map((kind) => [kind, []]));
   readonly #server: Server;
   readonly #socketPath: string;
@@ -38,7 +52,7 @@ export class RecordingEngine implements AsyncDisposable {
     this.#server = createServer((request, response) => {
       void this.#answer(request).then(([status, value]) => {
         response.setHeader('Api-Version', '1.44').writeHead(status, { 'Content-Type': 'application/json' });
-        response.end(JSON.stringify(value));
+        response.end(Buffer.isBuffer(value) ? value : JSON.stringify(value));
       });
     });
   }
@@ -55,7 +69,6 @@ export class RecordingEngine implements AsyncDisposable {
     const path = new URL(request.url ?? '/', 'http://engine').pathname.replace(/^\/v[\d.]+/, '');
     const body = parseAnswer<ServiceSpec>(await readText(request)) ?? {};
     if (path === '/_ping') return [200, 'OK'];
-    if (path === '/nodes') return [200, []];
     if (path === '/info') return [200, { Swarm: { ControlAvailable: true } }];
     const [, kind = '', name, verb] = path.split('/');
     const objects = this.#objects.get(kind);
@@ -63,11 +76,13 @@ export class RecordingEngine implements AsyncDisposable {
     if (objects && name === undefined) return [200, objects];
     if (objects && name === 'create') return [201, this.#create(kind, objects, body)];
     const found = objects?.find((item) => [item.ID, item.Id, item.Name, item.Spec?.Name].includes(name ?? ''));
+    if (found && verb === 'logs') return [200, Buffer.concat(this.#objects.get('tasks')?.map(logLine) ?? [])];
     if (found && request.method === 'GET') return [200, found];
     if (found && objects && request.method === 'DELETE') {
       objects.splice(objects.indexOf(found), 1);
       return [200, {}];
     }
+    if (verb === 'update' && body.Name === this.refused) return [400, { message: 'refused' }];
     if (found && verb === 'update') {
       found.Spec = body;
       return [200, {}];
@@ -92,9 +107,14 @@ export class RecordingEngine implements AsyncDisposable {
   }
 
   /** Runs `skein stack …` against this engine. */
-  async skein(words: readonly string[], environment: Readonly<Record<string, string>>, input = ''): Promise<Ending> {
+  skein(words: readonly string[], environment: Readonly<Record<string, string>>, input = ''): Promise<Ending> {
+    return this.command(['stack', ...words], environment, input);
+  }
+
+  /** Runs `skein …` against this engine. */
+  async command(words: readonly string[], environment: Readonly<Record<string, string>>, input = ''): Promise<Ending> {
     const [out, err] = [new PassThrough(), new PassThrough()];
-    const exitCode = await run(['stack', ...words], {
+    const exitCode = await run(words, {
       stdin: Readable.from([Buffer.from(input)]),
       out,
       err,
