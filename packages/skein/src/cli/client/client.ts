@@ -32,8 +32,13 @@ const movedPermanently = 301;
 const isRefusal = (status: number): boolean => status >= 400 || status === movedPermanently;
 
 /** The daemon answers these without waiting for a container or a client, so others may queue behind them. */
-const shortRequest =
-  /^(?:\/v[\d.]+)?\/(?:_ping|info|(?:services|tasks|nodes|networks|secrets|configs)(?:\/[\w.%-]+(?:\/update)?)?|distribution\/[\w.%/-]+|skein\/(?:stacks|volumes)\/check)$/;
+const shortPaths = [
+  '_ping|info|version',
+  '(?:services|tasks|nodes|networks|secrets|configs)(?:/[\\w.%-]+(?:/update)?)?',
+  '(?:distribution|images|containers)/[\\w.%/-]*json',
+  'skein/(?:stacks/check|volumes/check|features|builds/\\w+)',
+];
+const shortRequest = new RegExp(`^(?:/v[\\d.]+)?/(?:${shortPaths.join('|')})$`);
 
 function headersOf({ body, stream, headers }: CallOptions): Record<string, string> {
   const json = body !== undefined && { 'Content-Type': 'application/json' };
