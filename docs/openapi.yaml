@@ -984,6 +984,33 @@ paths:
                       type: array
                       items:
                         type: string
+                    Volumes:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Secrets:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Configs:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Egress:
+                      type: string
+                    Addresses:
+                      type: integer
+                      minimum: 1
+                      maximum: 1000000
                   required:
                     - Role
                     - Name
@@ -1090,6 +1117,33 @@ paths:
                       type: array
                       items:
                         type: string
+                    Volumes:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Secrets:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Configs:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Egress:
+                      type: string
+                    Addresses:
+                      type: integer
+                      minimum: 1
+                      maximum: 1000000
                     Key:
                       type: string
                       pattern: ^SHA256:[A-Za-z0-9+/]{43}$
@@ -3663,10 +3717,29 @@ components:
           items:
             type: string
         Domains:
-          description: For the label skein.https. Absent if there are none.
+          description: For the label skein.https.
           type: array
           items:
             type: string
+        Volumes:
+          description: Objects of others that the stacks may use.
+          type: array
+          items:
+            type: string
+        Secrets:
+          type: array
+          items:
+            type: string
+        Configs:
+          type: array
+          items:
+            type: string
+        Egress:
+          description: The widest value of the label skein.policy.egress.
+          type: string
+        Addresses:
+          description: The most addresses on each shared network.
+          type: number
     Hop:
       description: One step on the way of a packet.
       type: object

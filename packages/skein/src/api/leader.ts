@@ -10,14 +10,19 @@ import { RpcError, SkeinError, withTimeout } from '../base/index.ts';
 import { retryMs } from '../base/time/retry.ts';
 import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
+import { type Role, roleShape } from './access/roles.ts';
 import type { RequestBody } from './body.ts';
 import type { Call, Handler, LeaderResponse, Reply } from './types.ts';
 
 /** Marks an answer of a manager that does not lead, and has changed nothing. */
 const notLeader = 'skein-not-leader';
 
-/** Marks a request that a manager passes on for a client with a role. */
-export const limitedHeader = 'skein-limited';
+/** Has the role of the client whose request a manager passes on, as JSON. */
+const roleHeader = 'skein-role';
+
+export function forwardedRole({ [roleHeader]: text }: Call['headers']): Role | undefined {
+  return typeof text === 'string' ? roleShape.parse(JSON.parse(decodeURIComponent(text))) : undefined;
+}
 
 /** Names the client of a request that a manager passes on. */
 export const whoHeader = 'skein-who';
@@ -73,7 +78,8 @@ export async function answerAsManager(
     // It begins here, so that a slow read does not use it up.
     patience ??= withTimeout(call.signal, leaderTimeoutMs);
     const who = encodeURIComponent(call.who());
-    const headers = { ...call.headers, [whoHeader]: who, ...(call.isLimited && { [limitedHeader]: 'true' }) };
+    const role = call.role && { [roleHeader]: encodeURIComponent(JSON.stringify(call.role)) };
+    const headers = { ...call.headers, [whoHeader]: who, ...role };
     const response = await askLeader(group, { ...call, headers }, original, patience);
     if (response !== undefined) return { kind: 'forwarded', response };
   }

@@ -18,7 +18,7 @@ import { Admitted, serveGrants } from './access/index.ts';
 import { answer, type Client } from './answer.ts';
 import { RequestBody } from './body.ts';
 import { httpStatus, invalid } from './errors.ts';
-import { checkForwarded, limitedHeader, notLeaderHeader } from './leader.ts';
+import { checkForwarded, forwardedRole, notLeaderHeader } from './leader.ts';
 import { serveDefaults } from './node-defaults.ts';
 import { serveDisk } from './node-disk.ts';
 import { serveRelays } from './relay.ts';
@@ -276,7 +276,7 @@ class Dispatcher {
         headers: request.headers,
         signal,
         isForwarded,
-        isLimited: client.role !== undefined || (isForwarded && limitedHeader in request.headers),
+        role: isForwarded ? forwardedRole(request.headers) : client.role,
         who: () => (isForwarded ? forwardedName(request.headers) : nameOf(client, socket, this.#engine.host.hostname)),
         limit: (admission) => {
           this.clients.set(socket, { ...client, ...admission });

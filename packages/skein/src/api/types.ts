@@ -27,7 +27,7 @@ import type { TaskExecs } from '../tasks/exec/index.ts';
 import type { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import type { TaskReach } from '../tasks/reach/index.ts';
 import type { VolumeNeeds } from '../tasks/volumes/index.ts';
-import type { Admission } from './access/roles.ts';
+import type { Admission, Role } from './access/roles.ts';
 
 /** Skein's version, for /version and the Server header. */
 export interface ProductVersion {
@@ -205,8 +205,8 @@ export interface Call {
   readonly signal: AbortSignal;
   /** Whether another manager passed the request on, because this one leads. */
   readonly isForwarded: boolean;
-  /** Whether the client has a role. */
-  readonly isLimited: boolean;
+  /** Set for a limited client, also if another manager has passed its request on. */
+  readonly role: Role | undefined;
   /** @returns the client's name, for the timeline. */
   who(): string;
   /** Gives the connection a role for good. */

@@ -2,17 +2,18 @@
 import { containerNamesLabel, linksLabel } from '../../base/containers/compose-labels.ts';
 import type * as api from '../../base/engine-api/index.ts';
 import { coversDomain, findLabel, skeinLabels } from '../../base/labels/index.ts';
-import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { defaultCapabilities } from '../../runtime/container/index.ts';
-import { routesOf } from '../../swarm/manager/index.ts';
+import { labelsOf, namesOfService, networkIdsOf, routesOf } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
+import { containerOf } from '../../swarm/spec/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import type { NetworkCreateBody } from '../convert/node-network.ts';
 import { serviceSpec } from '../convert/service.ts';
 import { type Fields, firstUnlisted, whole } from './fields.ts';
+import { checkMount } from './mounts.ts';
 import { type DeployRole, refusal } from './roles.ts';
-import { isNameOf, isOwn, requireOwn, requireOwnName, stackLabel } from './stack-owner.ts';
+import { isNameOf, isOwn, requireOwnName, requireUsable, stackLabel } from './stack-owner.ts';
 
 const attachments = whole('Target Aliases');
 
@@ -29,6 +30,7 @@ const serviceFields: Fields = {
       Privileges: { NoNewPrivileges: true, Seccomp: whole('Mode'), AppArmor: whole('Mode') },
       Mounts: {
         ...whole('Type Source Target ReadOnly Consistency TmpfsOptions'),
+        BindOptions: whole('Propagation CreateMountpoint'),
         VolumeOptions: { ...whole('NoCopy Subpath Labels'), DriverConfig: whole('Name') },
       },
     },
@@ -45,6 +47,8 @@ const networkFields: Fields = {
 const toleratedKey = /^skein\.(stack\.|publish\.|balance\.|policy\.|schedule|volumes)/;
 /** Docker's API, and the swarm's own. A published port would take them from the host, like those below 1024. */
 const hostPorts = [2375, 2376, 2377, 4789, 7946];
+
+const harmlessLogOptions = ['max-size', 'max-file', 'compress', 'mode', 'max-buffer-size'];
 
 /** Throws a refusal unless the condition holds. */
 type Demand = (condition: boolean, what: string) => void;
@@ -85,7 +89,10 @@ export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: Servi
   const { Name = '', Labels, TaskTemplate: task, EndpointSpec } = shown;
   const stack = requireOwnName(tx, role, 'service', Name ?? '', Labels);
   demand(spec.task?.runtime.case === 'container', 'run anything but containers');
-  for (const mount of task?.ContainerSpec?.Mounts ?? []) checkMount(tx, role, stack, mount);
+  for (const mount of task?.ContainerSpec?.Mounts ?? []) {
+    checkMount(tx, role, spec, mount);
+    checkLabels(demand, stack, mount.VolumeOptions?.Labels);
+  }
   checkFields(demand, shown, serviceFields);
   checkLabels(demand, stack, Labels);
   checkContainer(demand, stack, task?.ContainerSpec ?? {});
@@ -94,7 +101,7 @@ export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: Servi
     `set ${containerNamesLabel} to another stack's`,
   );
   for (const volume of Labels?.[skeinLabels.volumesWith.key]?.split(',') ?? [])
-    demand(isNameOf(tx, stack, volume), `follow the volume ${volume}`);
+    demand(isNameOf(tx, stack, volume) || Boolean(role.Volumes?.includes(volume)), `follow the volume ${volume}`);
   for (const { name } of routesOf(spec))
     demand(
       (role.Domains ?? []).some((granted) => coversDomain(granted, name)),
@@ -103,10 +110,11 @@ export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: Servi
   const driver = task?.LogDriver?.Name || 'json-file';
   demand(['json-file', 'local', 'none'].includes(driver), `use the log driver ${driver}, which runs on the host`);
   // Without a name, the options would go to the host's default driver.
-  demand(
-    Boolean(task?.LogDriver?.Name) || Object.keys(task?.LogDriver?.Options ?? {}).length === 0,
-    'set log options without a driver',
-  );
+  for (const option of Object.keys(task?.LogDriver?.Options ?? {}))
+    demand(
+      Boolean(task?.LogDriver?.Name) || harmlessLogOptions.includes(option),
+      `set the log option ${option} without a driver: name the driver json-file`,
+    );
   for (const port of (EndpointSpec?.Ports ?? []).map(({ PublishedPort }) => PublishedPort ?? 0))
     demand(
       [0, 80, 443].includes(port) || (port >= 1024 && !hostPorts.includes(port)),
@@ -128,74 +136,43 @@ function checkContainer(demand: Demand, stack: string, container: api.ContainerS
   demand(Number(OomScoreAdj ?? 0) >= 0, 'lower OomScoreAdj');
 }
 
-function checkMount(
-  tx: ReadTransaction,
-  role: DeployRole,
-  stack: string,
-  { Type, Source, VolumeOptions }: api.Mount,
-): void {
-  const demand = demandsOf(role);
-  demand(Type === 'volume' || Type === 'tmpfs', `mount the ${Type || 'bind'} ${Source}: use a volume or a config`);
-  demand(
-    (VolumeOptions?.DriverConfig?.Name || 'local') === 'local',
-    `use the volume driver ${VolumeOptions?.DriverConfig?.Name}`,
-  );
-  checkLabels(demand, stack, VolumeOptions?.Labels);
-  if (!Source) return;
-  // Other templates could yield any name.
-  const name = Source.replaceAll('{{.Task.Slot}}', '1');
-  const isForeign = ({ spec }: Service): boolean =>
-    !isOwn(role, spec?.annotations?.labels) &&
-    spec?.task?.runtime.case === 'container' &&
-    spec.task.runtime.value.mounts.some(({ source }) => source.replaceAll('{{.Task.Slot}}', '1') === name);
-  const isOwnVolume = /^[\w.-]+$/.test(name) && isNameOf(tx, stack, name) && !tx.list('service').some(isForeign);
-  demand(
-    isOwnVolume,
-    `mount the volume ${Source}: its name has to begin with ${stack}_, and no other stack may use it`,
-  );
-}
-
-/** Checks a whole spec, whose networks have names or IDs. */
-export function checkService(control: Control, role: DeployRole, spec: ServiceSpec): void {
+/** Checks a whole spec, whose networks have names or IDs. @param stored the spec before an update. */
+export function checkService(control: Control, role: DeployRole, spec: ServiceSpec, stored?: ServiceSpec): void {
   const demand = demandsOf(role);
   control.store.view((tx) => {
     checkSettings(tx, role, spec);
-    const container = spec.task?.runtime.case === 'container' ? spec.task.runtime.value : undefined;
+    const container = containerOf(spec);
     for (const { secretId } of container?.secrets ?? [])
-      requireOwn(role, 'secret', tx.get('secret', secretId)?.spec?.annotations);
+      requireUsable(role, 'secret', tx.get('secret', secretId)?.spec?.annotations);
     for (const { configId } of container?.configs ?? [])
-      requireOwn(role, 'config', tx.get('config', configId)?.spec?.annotations);
+      requireUsable(role, 'config', tx.get('config', configId)?.spec?.annotations);
   });
   for (const { target, aliases } of spec.task?.networks ?? []) {
     const { id, spec: network } = control.findNetwork(target);
     const name = network?.annotations?.name ?? '';
-    if (isOwn(role, network?.annotations?.labels)) continue;
-    demand(role.Networks.includes(name), `use the network ${name}: grant it with --network`);
-    const taken = control.store.view((tx) => namesAround(tx, role, id));
-    for (const alias of [...aliases, hostnameOf(spec)].filter(Boolean))
+    const isShared = !isOwn(role, network?.annotations?.labels);
+    demand(!isShared || role.Networks.includes(name), `use the network ${name}: grant it with --network`);
+    const chosen = isShared ? [] : [...aliases, containerOf(spec)?.hostname ?? ''];
+    const before = stored?.task?.networks.find((each) => each.target === id);
+    const had = before ? [stored?.annotations?.name, containerOf(stored)?.hostname, ...before.aliases] : [];
+    const others = control.store.view((tx) => servicesAround(tx, role, id));
+    for (const wanted of [spec.annotations?.name ?? '', ...chosen].filter((each) => !had.includes(each)))
       demand(
-        /^[\w-]+$/.test(alias) && !taken.some((each) => each.test(alias)),
-        `take the name ${alias} on the shared network ${name}, where it could stand for another server: choose another one, without a dot`,
+        !others.some((other) => isCalled(other, wanted, wanted === spec.annotations?.name)),
+        `take the name ${wanted} on the network ${name}, where others use it for another service: rename the service, its alias or its host name`,
       );
   }
 }
 
-const hostnameOf = ({ task }: ServiceSpec): string =>
-  task?.runtime.case === 'container' ? task.runtime.value.hostname : '';
+/** Many stacks have the same short names, so only a full name has to differ from the aliases of others. */
+function isCalled(spec: ServiceSpec, name: string, isFull: boolean): boolean {
+  const aliases = isFull ? namesOfService(spec).flatMap(({ names }) => names) : [];
+  return [spec.annotations?.name.toLowerCase(), ...aliases].includes(name.toLowerCase().replace(/^tasks\./, ''));
+}
 
-/** @returns patterns of the names that other stacks' services on a network look up: those on all their networks. */
-function namesAround(tx: ReadTransaction, role: DeployRole, networkId: string): RegExp[] {
-  const others = tx.list('service').flatMap(({ spec }) => (spec && !isOwn(role, spec.annotations?.labels) ? spec : []));
-  const targetsOf = ({ task }: ServiceSpec): string[] => task?.networks.map(({ target }) => target) ?? [];
-  const around = new Set(others.map(targetsOf).flatMap((targets) => (targets.includes(networkId) ? targets : [])));
-  const exactly = (name: string, rest = ''): RegExp => new RegExp(`^${name.replace(/\W/g, '.')}${rest}$`, 'i');
-  return others.flatMap((spec) => {
-    const attached = spec.task?.networks.filter(({ target }) => around.has(target)) ?? [];
-    if (attached.length === 0) return [];
-    const names = [spec.annotations?.name ?? '', hostnameOf(spec), ...attached.flatMap(({ aliases }) => aliases)];
-    return [
-      ...names.map((name) => exactly(name)),
-      exactly(spec.annotations?.labels[containerNamesLabel] ?? '', '-\\d+'),
-    ];
-  });
+/** @returns the services that other stacks' services on a network can look up: those on all their networks. */
+function servicesAround(tx: ReadTransaction, role: DeployRole, networkId: string): ServiceSpec[] {
+  const others = tx.list('service').filter((service) => !isOwn(role, labelsOf(service)));
+  const around = new Set(others.map(networkIdsOf).flatMap((ids) => (ids.includes(networkId) ? ids : [])));
+  return others.flatMap((other) => (networkIdsOf(other).some((id) => around.has(id)) && other.spec) || []);
 }

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { create } from '@bufbuild/protobuf';
 import * as z from 'zod';
+import { withValues } from '../../base/policy/index.ts';
 import { type Grant, GrantSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import type { Grants } from '../../swarm/manager/types.ts';
 import { type Claim, type Role, roleShape } from './roles.ts';
@@ -16,12 +17,23 @@ export const grantOf = (key: string, role: Role): Grant =>
     role: role.Role,
     ...(role.Role === 'read'
       ? { logs: role.Logs }
-      : { stacks: role.Stacks, networks: role.Networks, domains: role.Domains ?? [] }),
+      : {
+          stacks: role.Stacks,
+          networks: role.Networks,
+          domains: role.Domains ?? [],
+          volumes: role.Volumes ?? [],
+          secrets: role.Secrets ?? [],
+          configs: role.Configs ?? [],
+          egress: role.Egress ?? '',
+          addresses: role.Addresses ?? 0,
+        }),
   });
 
 /** @throws ZodError for a role of a later release. */
-export function roleOf({ name: Name, role: Role, logs, stacks, networks, domains }: Grant): Role {
-  const ofDeploy = { Stacks: stacks, Networks: networks, ...(domains.length > 0 && { Domains: domains }) };
+export function roleOf({ name: Name, role: Role, logs, stacks, networks, ...terms }: Grant): Role {
+  const { domains: Domains, volumes: Volumes, secrets: Secrets, configs: Configs } = terms;
+  const given = withValues({ Domains, Volumes, Secrets, Configs, Egress: terms.egress, Addresses: terms.addresses });
+  const ofDeploy = { Stacks: stacks, Networks: networks, ...given };
   return roleShape.parse({ Role, Name, ...(Role === 'read' ? { Logs: logs } : ofDeploy) });
 }
 

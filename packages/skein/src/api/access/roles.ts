@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import { domainOf } from '../../base/labels/index.ts';
+import { egressProblem, mostAddresses } from '../../base/policy/index.ts';
 
 export const roleName = z.string().regex(/^\w[\w.@-]{0,127}$/, { error: 'must be letters, digits and "_.@-"' });
 /** These would be the host's own networks. */
@@ -10,6 +11,13 @@ const network = roleName.refine((each) => !['host', 'bridge', 'ingress'].include
 });
 
 const domain = z.string().refine((each) => domainOf(each) === each, { error: 'must be a domain name in lower case' });
+
+const names = z.array(roleName).min(1).max(100);
+
+const egress = z.string().check((context) => {
+  const message = egressProblem(context.value);
+  if (message !== undefined) context.issues.push({ code: 'custom', input: context.value, message });
+});
 
 export const fingerprint = z
   .string()
@@ -22,8 +30,13 @@ export const roleShape = z.discriminatedUnion('Role', [
     Name: roleName,
     Stacks: z.array(roleName).min(1).max(100),
     Networks: z.array(network).max(100).default([]),
-    // Earlier releases refuse a role with this member, so it is absent if it is empty.
+    // Earlier releases refuse a role with these members, so they are absent if they are empty.
     Domains: z.array(domain).min(1).max(100).exactOptional(),
+    Volumes: names.exactOptional(),
+    Secrets: names.exactOptional(),
+    Configs: names.exactOptional(),
+    Egress: egress.exactOptional(),
+    Addresses: z.int().min(1).max(mostAddresses).exactOptional(),
   }),
 ]);
 

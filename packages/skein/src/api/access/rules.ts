@@ -1,11 +1,12 @@
 /** The routes of each role. A route that is not listed here is refused before its handler runs. */
 import type * as api from '../../base/engine-api/index.ts';
-import type { ConfigSpec, SecretSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { routesOf } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { networkCreateBody, withIpv6 } from '../convert/node-network.ts';
 import { configSpec, secretSpec } from '../convert/secret.ts';
 import { serviceSpec } from '../convert/service.ts';
+import { parseFilters } from '../filters.ts';
 import { pathParameter } from '../parameters.ts';
 import { checkBody } from '../routes/cluster-volumes.ts';
 import { renewalBody } from '../routes/https.ts';
@@ -17,7 +18,7 @@ import type { Call, Engine, Route } from '../types.ts';
 import { checkNetwork, checkService, checkSettings } from './deployable.ts';
 import { type Fields, pick } from './fields.ts';
 import { type DeployRole, type Role, refusal } from './roles.ts';
-import { isOwn, requireOwn, requireOwnName } from './stack-owner.ts';
+import { isOwn, isUsable, requireOwn, requireOwnName, requireUsable } from './stack-owner.ts';
 import { visible } from './visible.ts';
 
 export interface Rule {
@@ -64,7 +65,7 @@ const reading: Rules = {
   'GET /images/json': showing(visible.image),
   'GET /volumes': showing(visible.volumes),
   'GET /volumes/:name': showing(visible.volume),
-  // `Call.isLimited` reduces the events before they are filtered, or a filter could guess a command.
+  // The handler reduces the events before they are filtered, or a filter could guess a command.
   'GET /events': open,
   'GET /skein/timeline': { view: (answer) => withoutDetails(answer as api.Timeline) },
 };
@@ -87,8 +88,8 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
   const ofOwnTask: Rule = {
     check: (call) => requireOwn(role, 'service', control().findTask(idOf(call)).serviceAnnotations),
   };
-  const checkWritten = async (call: Call) =>
-    checkService(control(), role, serviceSpec.decode(await call.json(), 'ServiceSpec'));
+  const checkWritten = async (call: Call, stored?: ServiceSpec) =>
+    checkService(control(), role, serviceSpec.decode(await call.json(), 'ServiceSpec'), stored);
   const checkPlanned = (specs: readonly object[]): void => {
     for (const spec of specs)
       control().store.view((tx) => checkSettings(tx, role, serviceSpec.decode(spec, 'ServiceSpec')));
@@ -101,10 +102,10 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
     'POST /services/create': { check: checkWritten },
     'POST /services/:id/update': {
       check: async (call) => {
-        const { previousSpec } = own(call);
+        const { spec, previousSpec } = own(call);
         // The earlier spec may have privileges that an administrator has taken away since.
-        if (call.query.get('rollback') !== 'previous') await checkWritten(call);
-        else if (previousSpec) checkService(control(), role, previousSpec);
+        if (call.query.get('rollback') !== 'previous') await checkWritten(call, spec);
+        else if (previousSpec) checkService(control(), role, previousSpec, spec);
       },
     },
     'GET /tasks': only<api.Task>(({ ID }) =>
@@ -126,8 +127,17 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
 }
 
 function fileRules(control: () => Control, role: DeployRole, kind: 'secret' | 'config'): Rules {
-  const checkOwn = (call: Call): void =>
-    requireOwn(role, kind, control()[kind === 'secret' ? 'findSecret' : 'findConfig'](idOf(call)).spec?.annotations);
+  const annotationsOf = (call: Call) =>
+    control()[kind === 'secret' ? 'findSecret' : 'findConfig'](idOf(call)).spec?.annotations;
+  const checkOwn = (call: Call): void => requireOwn(role, kind, annotationsOf(call));
+  /** docker looks for a service's files by their names, and would say "not found" of a hidden one. */
+  const checkNamed = ({ query }: Call): void => {
+    const filters = parseFilters(query.get('filters'), ['id', 'name', 'names', 'label']);
+    for (const name of [...(filters.name ?? []), ...(filters.names ?? [])]) {
+      const found = control().store.view((tx) => tx.findByName(kind, name));
+      if (found) requireUsable(role, kind, found.spec?.annotations);
+    }
+  };
   const checkWritten = async (call: Call): Promise<void> => {
     const spec: SecretSpec | ConfigSpec = (kind === 'secret' ? secretSpec : configSpec).decode(
       await call.json(),
@@ -138,8 +148,11 @@ function fileRules(control: () => Control, role: DeployRole, kind: 'secret' | 'c
     if ('driver' in spec && spec.driver?.name) throw refusal(role, 'use a driver for secrets');
   };
   return {
-    [`GET /${kind}s`]: only<api.DataObject>(({ Spec }) => isOwn(role, Spec?.Labels)),
-    [`GET /${kind}s/:id`]: { check: checkOwn },
+    [`GET /${kind}s`]: {
+      check: checkNamed,
+      ...only<api.DataObject>(({ Spec }) => isUsable(role, kind, Spec?.Name ?? '', Spec?.Labels)),
+    },
+    [`GET /${kind}s/:id`]: { check: (call) => requireUsable(role, kind, annotationsOf(call)) },
     [`DELETE /${kind}s/:id`]: { check: checkOwn },
     [`POST /${kind}s/create`]: { check: checkWritten },
     [`POST /${kind}s/:id/update`]: { check: (call) => checkWritten(call).then(() => checkOwn(call)) },
@@ -221,6 +234,8 @@ function rulesOf(engine: Engine, role: Role): Rules {
   return {
     ...common,
     'GET /distribution/*': open,
+    // `docker login`. The daemon only asks the registry, and stores nothing.
+    'POST /auth': open,
     ...serviceRules(control, role),
     ...fileRules(control, role, 'secret'),
     ...fileRules(control, role, 'config'),

@@ -1,13 +1,11 @@
 /** Decides which registry login is stored with a service's spec. */
 import { hasFeature, SkeinError } from '../../base/index.ts';
-import type { ContainerSpec, ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { decodeRegistryAuth, registryOfLogin, sourceOf } from '../../runtime/container/index.ts';
+import { containerOf } from '../../swarm/spec/index.ts';
 import type { Call, Engine } from '../types.ts';
 
 const remedy = 'If the image needs a login, log in to its registry, and repeat the command with --with-registry-auth';
-
-const containerOf = (spec: ServiceSpec | undefined): ContainerSpec | undefined =>
-  spec?.task?.runtime.case === 'container' ? spec.task.runtime.value : undefined;
 
 /**
  * Gives a spec the request's login, or else that of an earlier spec.
@@ -22,7 +20,7 @@ export function assignLogin(engine: Engine, call: Call, spec: ServiceSpec, earli
   const source = isGiven ? container : containerOf(earlier);
   const encoded = isGiven ? header : source?.pullOptions?.registryAuth;
   if (!source || !encoded) return [];
-  const obstacle = obstacleTo(encoded, source.image, image, call.isLimited);
+  const obstacle = obstacleTo(encoded, source.image, image, call.role !== undefined);
   if (obstacle === undefined) {
     container.pullOptions = { $typeName: 'docker.swarmkit.v1.ContainerSpec.PullOptions', registryAuth: encoded };
     return [];

@@ -35,11 +35,25 @@ export function requireOwnName(
 ): string {
   const stack = labels?.[stackLabel] ?? '';
   if (!isOwn(role, labels))
-    throw refusal(role, `write the ${kind} ${name} outside its stacks: deploy it as one of ${role.Stacks.join(', ')}`);
+    throw refusal(
+      role,
+      `write the ${kind} ${name} outside its stacks: deploy it as one of ${role.Stacks.join(', ')}, or give it the label ${stackLabel}=${role.Stacks[0]}`,
+    );
   if (!isNameOf(tx, stack, name))
     throw refusal(
       role,
       `give a ${kind} the name ${name}: it has to begin with ${stack}_, and not with the name of another stack`,
     );
   return stack;
+}
+
+/** @returns whether the role's services may have a secret or config. */
+export const isUsable = (role: DeployRole, kind: 'secret' | 'config', name: string, labels: Labels): boolean =>
+  isOwn(role, labels) || (role[kind === 'secret' ? 'Secrets' : 'Configs']?.includes(name) ?? false);
+
+/** @throws SkeinError PermissionDenied */
+export function requireUsable(role: DeployRole, kind: 'secret' | 'config', annotations: Annotations | undefined): void {
+  const { name = '', labels } = annotations ?? {};
+  if (!isUsable(role, kind, name, labels))
+    throw refusal(role, `use the ${kind} ${name}, which belongs to none of its stacks: grant it with --${kind}`);
 }

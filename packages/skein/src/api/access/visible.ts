@@ -135,3 +135,7 @@ export function visibleEvent(event: EngineEvent): EngineEvent {
     actor: { id, attributes: Object.fromEntries(Object.entries(attributes).filter(isKept)) },
   };
 }
+
+/** @returns the details of a log's line that name its task. The others may be variables, which the log option `env` adds. */
+export const visibleDetails = (details: Readonly<Record<string, string>>): Record<string, string> =>
+  Object.fromEntries(Object.entries(details).filter(([name]) => /^com\.docker\.swarm\.\w+\.id$/.test(name)));

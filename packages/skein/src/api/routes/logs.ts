@@ -3,6 +3,7 @@
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { LogEntry, LogOptions } from '../../runtime/container/types.ts';
 import type { ClusterLogs } from '../../swarm/manager/types.ts';
+import { visibleDetails } from '../access/visible.ts';
 import { invalid } from '../errors.ts';
 import { flagParameter, pathParameter, timeParameter } from '../parameters.ts';
 import { get, stream } from '../reply.ts';
@@ -89,7 +90,7 @@ function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<L
   const writeLines: StreamWriter = async (response, signal) => {
     try {
       for await (const entry of shown) {
-        const text = Buffer.concat([Buffer.from(prefix(entry, query)), entry.line]);
+        const text = Buffer.concat([Buffer.from(prefix(entry, query, call)), entry.line]);
         if (!(await write(response, tty ? text : frame(entry.stream, text), signal))) return;
       }
     } catch (error) {
@@ -101,9 +102,11 @@ function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<L
 }
 
 /** The timestamp and details, each followed by a space (moby httputils/logstream). */
-function prefix({ timestamp, attributes = {} }: LogEntry, query: LogQuery): string {
+function prefix({ timestamp, attributes = {} }: LogEntry, query: LogQuery, { role }: Call): string {
   const time = query.timestamps ? `${fixedTime(timestamp)} ` : '';
-  return query.details ? `${time}${detailsText(attributes)} ` : time;
+  return query.details
+    ? `${time}${detailsText(role?.Role === 'read' ? visibleDetails(attributes) : attributes)} `
+    : time;
 }
 
 /** RFC 3339 with nine decimals, so that lines align. */

@@ -1,3 +1,4 @@
+import { ownChange } from '../access/own-policy.ts';
 import { ipamConfigToSpec } from '../convert/network.ts';
 import { ipamConfigs } from '../convert/node-network.ts';
 import { invalid } from '../errors.ts';
@@ -21,10 +22,11 @@ export function networkGrowthRoutes(engine: Engine): Route[] {
       return json({ Subnets: network.ipam?.configs.map(({ subnet }) => subnet) ?? [] });
     }),
     post('/skein/networks/:id/labels', async (call) => {
-      const { Add, Remove } = decodeBody(labelsBody, await call.json(), 'NetworkLabels');
+      const asked = decodeBody(labelsBody, await call.json(), 'NetworkLabels');
       const control = engine.swarm.control();
-      const { id } = control.findNetwork(pathParameter(call, 'id'));
-      return json({ Labels: control.relabelNetwork(id, Add, Remove).spec?.annotations?.labels ?? {} });
+      const network = control.findNetwork(pathParameter(call, 'id'));
+      const { Add, Remove } = call.role?.Role === 'deploy' ? ownChange(call.role, network, asked) : asked;
+      return json({ Labels: control.relabelNetwork(network.id, Add, Remove).spec?.annotations?.labels ?? {} });
     }),
   ];
 }

@@ -6,6 +6,7 @@ import { labelWarnings } from '../../base/labels/index.ts';
 import type { EndpointRequest, NodeDriverName } from '../../net/sandbox/types.ts';
 import type { Filters } from '../../runtime/container/types.ts';
 import { leaderTimeoutMs, NotLeader } from '../../swarm/manager/index.ts';
+import { withOwnPolicy } from '../access/own-policy.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { endpointSettings } from '../convert/container-body.ts';
 import { endpointRequest } from '../convert/container-create.ts';
@@ -279,7 +280,8 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply<Created>
   // Every node needs a kernel that encrypts. The manager's own shows a missing module early.
   if (asksForEncryption(driver, body.Options) && !call.isForwarded)
     engine.networking.requireEncryption({ name: body.Name });
-  return createSwarmNetwork(engine, { ...body, Driver: driver, IPAM: body.IPAM });
+  const own = call.role?.Role === 'deploy' ? withOwnPolicy(call.role, `network ${body.Name}`, body.Labels) : undefined;
+  return createSwarmNetwork(engine, { ...body, Driver: driver, IPAM: body.IPAM, Labels: own?.labels ?? body.Labels });
 }
 
 function created(Id: string, { Name, Labels }: NetworkCreateBody, ofSettings = ''): Reply<Created> {

@@ -1,13 +1,16 @@
 /** /services, except for their logs. */
 
+import { clone } from '@bufbuild/protobuf';
 import type * as api from '../../base/engine-api/index.ts';
 import { generateName, SkeinError } from '../../base/index.ts';
 import { serviceWarningLines } from '../../base/labels/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
-import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { type ServiceSpec, ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
 import { sharedNameWarnings } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
+import { checkAddresses } from '../access/addresses.ts';
+import { applyLimits } from '../access/limits.ts';
 import { assignLogin } from '../access/service-login.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { startIntervalSince } from '../convert/container-create.ts';
@@ -43,13 +46,15 @@ export function serviceRoutes(engine: Engine): Route[] {
       const spec = serviceSpec.decode(body, 'ServiceSpec');
       prepare(engine, control, spec, call);
       ensureName(control, spec);
+      const ofLimits = control.store.view((tx) => applyLimits(tx, call.role, spec, undefined));
       const ofLogin = assignLogin(engine, call, spec);
       const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
       const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
       const ofSite = await checkSite(engine, spec, undefined, call.signal);
       const ofImage = await engine.imagePins.pin(spec);
       const ofLabels = serviceWarningLines(serviceSpec.encode(spec));
-      const warnings = [...ofLabels, ...ofLogin, ...ofVolumes, ...ofNames, ...ofSite, ...ofImage];
+      const warnings = [...ofLabels, ...ofLimits, ...ofLogin, ...ofVolumes, ...ofNames, ...ofSite, ...ofImage];
+      control.store.view((tx) => checkAddresses(tx, call.role, spec));
       const { id } = deployed(control, call, () => control.createService(spec));
       return json({ ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
     }),
@@ -116,9 +121,12 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
   const spec = serviceSpec.decode(body, 'ServiceSpec');
   prepare(engine, control, spec, call);
   const earlier = call.headers['x-registry-auth'] ? undefined : specWithLogin(call, current);
-  const warnings =
+  // The previous spec may be older than the limits.
+  const next = rollback === 'previous' ? clone(ServiceSpecSchema, current.previousSpec ?? spec) : spec;
+  const ofLimits = control.store.view((tx) => applyLimits(tx, call.role, next, current.spec));
+  const ofSpec =
     rollback === 'previous'
-      ? await control.volumes.warnings(current.previousSpec ?? spec, current.spec, call.signal)
+      ? await control.volumes.warnings(next, current.spec, call.signal)
       : [
           ...serviceWarningLines(serviceSpec.encode(spec)),
           ...assignLogin(engine, call, spec, earlier),
@@ -127,7 +135,10 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
           ...(await checkSite(engine, spec, current.spec, call.signal)),
           ...(await engine.imagePins.pin(spec, current)),
         ];
-  deployed(control, call, () => control.updateService(current.id, version, spec, { rollback }));
+  control.store.view((tx) => checkAddresses(tx, call.role, next));
+  const labels = next.annotations?.labels;
+  deployed(control, call, () => control.updateService(current.id, version, spec, { rollback, labels }));
+  const warnings = [...ofLimits, ...ofSpec];
   return json({ Warnings: warnings.length > 0 ? warnings : null });
 }
 

@@ -71,7 +71,7 @@ function followEvents(engine: Engine, call: Call, listeners: { count: number }):
   const accepted = (call.headers.accept ?? '').split(',').map((each) => each.split(';', 1)[0]?.trim() ?? '');
   const type = accepted.find((each) => eventTypes.includes(each)) ?? (isLegacy ? 'application/json' : jsonLines);
   const [before, after] = type === jsonSequence ? ['\x1e', '\n'] : ['', type === 'application/json' ? '\r\n' : '\n'];
-  const shown = (event: EngineEvent): EngineEvent => (call.isLimited ? visibleEvent(event) : event);
+  const shown = (event: EngineEvent): EngineEvent => (call.role ? visibleEvent(event) : event);
   const line = (event: EngineEvent): string => `${before}${jsonText(eventJson(shown(event), isLegacy))}${after}`;
   const wanted = (event: EngineEvent): boolean =>
     (until === undefined || event.timeNano <= until) && eventMatches(shown(event), filters);

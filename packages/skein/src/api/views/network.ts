@@ -8,6 +8,7 @@ import type * as api from '../../base/engine-api/index.ts';
 import type { Network } from '../../base/swarmkit/gen/objects_pb.js';
 import type { GatewayNetwork, LocalNetwork } from '../../net/overlay/types.ts';
 import type { ConfigNetwork, NodeNetwork, NodeSubnet } from '../../net/sandbox/types.ts';
+import { isPredefined } from '../../swarm/manager/index.ts';
 import { formatTime } from '../convert/values.ts';
 import type { Engine } from '../types.ts';
 
@@ -87,10 +88,7 @@ export function networkViews(engine: Engine): NetworkView[] {
   ];
 }
 
-/** Label of the networks that stand for `host` and `bridge` of every node (moby: predefined networks). */
-const predefinedLabel = 'com.docker.swarm.predefined';
 const isOverlay = ({ driverState }: Network): boolean => driverState?.name === 'overlay';
-const isPredefined = ({ spec }: Network): boolean => spec?.annotations?.labels[predefinedLabel] === 'true';
 
 /** @returns the swarm's networks. Only managers have a store. */
 function storedNetworks(engine: Engine, overlays: ReadonlyMap<string, LocalNetwork>): NetworkView[] {

@@ -172,9 +172,23 @@ export interface PostRoutes {
 /** Skein's own: a role for a connection. */
 export type AccessRequest =
   | { Role: 'read'; Name: string; Logs: boolean }
-  | { Role: 'deploy'; Name: string; Stacks: string[]; Networks: string[]; Domains?: string[] };
+  | ({ Role: 'deploy'; Name: string; Stacks: string[]; Networks: string[] } & DeployTerms);
 
-export interface Grant {
+/** 0.4.0 refuses a role with one of these members, so each is absent unless it has a value. */
+export interface DeployTerms {
+  /** For the label skein.https. */
+  Domains?: string[];
+  /** Objects of others that the stacks may use. */
+  Volumes?: string[];
+  Secrets?: string[];
+  Configs?: string[];
+  /** The widest value of the label skein.policy.egress. */
+  Egress?: string;
+  /** The most addresses on each shared network. */
+  Addresses?: number;
+}
+
+export interface Grant extends DeployTerms {
   Name: string;
   /** The fingerprint of an ssh key, as `ssh-keygen -l` prints it. */
   Key: string;
@@ -182,8 +196,6 @@ export interface Grant {
   Logs: boolean;
   Stacks: string[];
   Networks: string[];
-  /** For the label skein.https. Absent if there are none. */
-  Domains?: string[];
 }
 
 export interface SwarmGrants {

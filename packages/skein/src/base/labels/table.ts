@@ -44,6 +44,12 @@ const ofStack = (key: string, values: string, effect: string, on: Label['on'] = 
   role: 'deploy',
 });
 
+/** These keys begin like those of `ofStack`, because 0.4.0 lets the role send only such keys back in an update. */
+const ofGrant = (key: string, values: string, effect: string, on: Label['on'] = ['service']): Label => ({
+  ...internal(key, on, `With a [grant](grants.md): ${effect}`, values),
+  role: 'deploy',
+});
+
 function internal(key: string, on: Label['on'], effect: string, values = ''): Label {
   return { key, on, values, effect, setBy: 'skein', role: 'admin', dockerd: 'harmless' };
 }
@@ -349,6 +355,28 @@ export const skeinLabels = {
     'skein.stack.writers',
     '`revision=N replicas=N services=A,B`',
     'On services with a writable mount: [the writers that the file declares](../guides/services.md#one-writer). `share=implied` means that `--compose` has set `skein.volumes`',
+  ),
+
+  grantedEgress: ofGrant(
+    'skein.stack.granted-egress',
+    'destinations',
+    'the value of `skein.policy.egress` that has come from the grant',
+  ),
+  ownPolicy: ofGrant(
+    'skein.stack.own-policy',
+    'a hash',
+    'the policy that the key has last written. Any other policy belongs to an administrator',
+    ['service', 'network'],
+  ),
+  ownVolumes: ofGrant(
+    'skein.stack.own-volumes',
+    'names of volumes',
+    'the node mounts these volumes only if they have the label of the stack',
+  ),
+  sharedNetworks: ofGrant(
+    'skein.stack.shared-networks',
+    'IDs of networks',
+    'the service has only its full name on these networks',
   ),
 
   slot: internal('skein.slot', ['volume'], "The volume stands for a slot's anonymous one", '`SERVICE_ID.SLOT`'),

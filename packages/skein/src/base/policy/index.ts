@@ -17,6 +17,7 @@ export {
   notInternet,
 } from './decide.ts';
 export { parsePorts } from './entries.ts';
+export * from './grants.ts';
 export { egressLabel, fromLabel, isPolicyLabel, modeLabel, readLabels, stackLabel } from './labels.ts';
 export { compileRules, noRules } from './rule-set.ts';
 export { type Audited, auditedIn, type Suggestion, suggest } from './suggest.ts';

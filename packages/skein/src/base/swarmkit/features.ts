@@ -45,6 +45,8 @@ const builtIn = [
   'https',
   // As a manager, the node keeps the timeline, and sends alarms.
   'timeline',
+  // The node checks the owner of a limited task's volumes, and publishes no host name of it on a shared network.
+  'grant-limits',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

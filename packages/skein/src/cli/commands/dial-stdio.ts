@@ -8,7 +8,7 @@ import { ignoring } from '../../base/errors.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
 import { parseKeyLines, wordsWithRole } from './authorized-keys.ts';
-import { checkName, roleFlags, roleOf } from './role-flags.ts';
+import { checkName, deployFlags, roleFlags, roleOf } from './role-flags.ts';
 
 interface Limit {
   readonly path: string;
@@ -16,7 +16,7 @@ interface Limit {
 }
 
 function limitOf(flags: Flags, { environment }: Context): Limit | undefined {
-  const ofRole = ['role', 'logs', 'network', 'stack', 'domain'].find((flag) => flags.changed(flag));
+  const ofRole = ['role', 'logs', ...deployFlags].find((flag) => flags.changed(flag));
   if (flags.changed('key')) {
     if (ofRole) throw new CommandError(`with --key, the swarm decides about the role: remove --${ofRole}`);
     return { path: '/skein/access/key', body: { Name: checkName(flags.text('name')), Key: flags.text('key') } };

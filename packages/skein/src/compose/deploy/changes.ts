@@ -9,8 +9,9 @@ import {
   servesEarlyLabel,
 } from '../../base/containers/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
+import { ownPolicyLabel, ownVolumesLabel, sharedNetworksLabel, withGrantedEgress } from '../../base/policy/index.ts';
 
-/** A deployment sets these on the services that it writes for other reasons. */
+/** A deployment or the manager sets these on the services that are written for other reasons. */
 const ownLabels = new Set(
   [
     containerNamesLabel,
@@ -20,6 +21,9 @@ const ownLabels = new Set(
     plannedNodeLabel,
     ranAgainLabel,
     servesEarlyLabel,
+    ownPolicyLabel,
+    ownVolumesLabel,
+    sharedNetworksLabel,
   ].map((label) => `Labels[${label}]`),
 );
 
@@ -132,6 +136,7 @@ function valuesOf(spec: Spec, networkNames: ReadonlyMap<string, string>): Map<st
 function completed(given: Spec, networkNames: ReadonlyMap<string, string>): ServiceSpec {
   const spec = structuredClone(given ?? {});
   const { TaskTemplate: task, Mode: mode } = spec;
+  spec.Labels = withGrantedEgress(spec.Labels ?? {}, undefined);
   for (const network of task?.Networks ?? []) network.Target = networkNames.get(network.Target ?? '') ?? network.Target;
   if (task?.RestartPolicy) task.RestartPolicy.Condition ||= 'any';
   if (mode?.Replicated) mode.Replicated.Replicas ??= 1;

@@ -35,8 +35,10 @@ async function update({ client, reporter, isDryRun }: Target, network: Network, 
   if (body === undefined) return;
   reporter.say(`${isDryRun ? 'Would update' : 'Updating'} the policy of network ${nameOf(network)}`);
   if (isDryRun) return;
-  const updated = client.send(`/skein/networks/${network.Id}/labels`, { body });
-  await failing(`update network ${nameOf(network)}`, updated);
+  const updated = client.post(`/skein/networks/${network.Id}/labels`, { body });
+  const answer = await failing(`update network ${nameOf(network)}`, updated);
+  if (policyChange({ Labels: answer.Labels }, wanted))
+    reporter.warn(`network ${nameOf(network)} keeps its policy, which only an administrator can change`);
 }
 
 /** Checks an external network, except for those that Docker predefines on every node. */

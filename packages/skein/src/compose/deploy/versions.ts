@@ -14,7 +14,7 @@ import { asEmptyFile, fileSpec, isEmptyFile } from '../convert/objects.ts';
 import { scoped } from '../convert/scope.ts';
 import type { ComposeFile, ComposeFileObject, FileReference } from '../read/schema.ts';
 import { nameOf, stackOf } from '../stack-objects.ts';
-import { create, failing, remove, type Target } from './target.ts';
+import { create, failing, ifFound, remove, type Target } from './target.ts';
 
 /** Label of the later versions, with the name of the first one. */
 const versionLabel = skeinLabels.versionOf.key;
@@ -32,6 +32,8 @@ export class Versions {
   readonly #target: Target;
   readonly #kind: 'secret' | 'config';
   readonly #declared: Readonly<Record<string, ComposeFileObject>>;
+  /** The keys that services refer to. */
+  readonly #used: ReadonlySet<string>;
   /** The swarm's objects before this deployment, the newest first. */
   #existing: readonly DataObject[] = [];
   /** The version that services get, by key in the Compose file. Its ID is empty if a dry run would create it. */
@@ -41,6 +43,9 @@ export class Versions {
     this.#target = target;
     this.#kind = kind;
     this.#declared = file[`${kind}s`];
+    this.#used = new Set(
+      Object.values(file.services).flatMap((each) => each[`${kind}s`]?.map(({ source }) => source) ?? []),
+    );
   }
 
   /** Finds or creates a version with the data of each file. @param compose allows empty files. */
@@ -54,6 +59,7 @@ export class Versions {
       const found = this.#existing.find((each) => nameOf(each) === this.#firstName(key));
       if (!item.external?.external) own.push({ key, spec: this.#specOf(key, item, compose) });
       else if (found) this.#chosen.set(key, { name: nameOf(found), id: found.ID ?? '' });
+      else if (this.#used.has(key)) await this.#explainAbsence(key);
     }
     const same = await together(own, ({ spec }) => this.#withSameData(spec));
     for (const [index, { key, spec }] of own.entries()) this.#chosen.set(key, await this.#choose(spec, same[index]));
@@ -110,6 +116,11 @@ export class Versions {
         this.#target.reporter.warn(`Failed to remove ${this.#kind} ${nameOf(item)}: ${error.message}`);
       }
     }
+  }
+
+  /** A role's list lacks what it may not use. Asked for the name, the manager says so. */
+  async #explainAbsence(key: string): Promise<void> {
+    await ifFound(this.#target.client.get(`/${this.#kind}s/${encodeURIComponent(this.#firstName(key))}`));
   }
 
   /** An empty file does not replace data. */

@@ -33,6 +33,8 @@ export interface SearchedNetwork {
   readonly name: string;
   /** Stands for the name in `SERVICE.NETWORK`. */
   readonly alias?: string | undefined;
+  /** The container's stack, if its services have only their full names here. The container also finds them by the short ones. */
+  readonly stack?: string | undefined;
 }
 
 /** @param name in lower case. */
@@ -178,18 +180,26 @@ export class NameTable {
   addresses(name: string, networks: readonly SearchedNetwork[]): readonly string[] | undefined {
     const wanted = canonical(name);
     for (const network of networks) {
-      const found = this.#networks.get(network.id)?.addresses(wanted);
+      const found = this.#addressesOn(network, wanted);
       if (found !== undefined) return found;
     }
     for (let dot = wanted.lastIndexOf('.'); dot > 0; dot = wanted.lastIndexOf('.', dot - 1)) {
       const suffix = wanted.slice(dot + 1);
       for (const network of networks) {
         if (!hasName(network, suffix)) continue;
-        const found = this.#networks.get(network.id)?.addresses(wanted.slice(0, dot));
+        const found = this.#addressesOn(network, wanted.slice(0, dot));
         if (found !== undefined) return found;
       }
     }
     return undefined;
+  }
+
+  #addressesOn({ id, stack }: SearchedNetwork, name: string): readonly string[] | undefined {
+    const names = this.#networks.get(id);
+    if (stack === undefined) return names?.addresses(name);
+    const start = name.startsWith(tasksPrefix) ? tasksPrefix.length : 0;
+    const full = `${name.slice(0, start)}${stack.toLowerCase()}_${name.slice(start)}`;
+    return names?.addresses(full) ?? names?.addresses(name);
   }
 
   /**

@@ -27,6 +27,10 @@ export interface Endpoint extends EndpointView {
 export const onlyLeadsFromProxy = ({ service }: ContainerNetworkSpec, network: OverlayNetwork): boolean =>
   skeinLabels.httpsNetwork.key in network.labels && service?.name !== proxyName;
 
+/** @returns whether the container belongs to a limited stack, and the network to others. */
+export const isShared = ({ service }: ContainerNetworkSpec, { networkId }: Endpoint): boolean =>
+  service?.sharedNetworks?.includes(networkId) ?? false;
+
 /** @returns the names and addresses by which other containers find the endpoint. */
 export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint, node?: ThisNode): PublishedEndpoint {
   const { containerId, containerName, hostname, service } = spec;
@@ -34,8 +38,9 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     .filter(({ networkId }) => networkId === endpoint.networkId)
     .map(({ address }) => plainAddress(address));
   const isIpv6 = (address: string): boolean => address.includes(':');
-  // Users choose these freely, and the proxy must not take one for another stack's service.
-  const chosenNames = endpoint.isBehindProxy ? [] : [hostname, service?.composeName ?? hostname];
+  // Users choose these freely, and no client must take one for another stack's service.
+  const chosenNames =
+    endpoint.isBehindProxy || isShared(spec, endpoint) ? [] : [hostname, service?.composeName ?? hostname];
   return {
     id: endpoint.id,
     networkId: endpoint.networkId,

@@ -91,6 +91,8 @@ export interface ServiceMembership {
   readonly servesEarly?: boolean | undefined;
   /** The task's name under Compose: `PROJECT-SERVICE-1`. */
   readonly composeName?: string | undefined;
+  /** The IDs of the networks on which the task has only the names that no user can choose. */
+  readonly sharedNetworks?: readonly string[] | undefined;
   /** Undefined if the service's tasks take turns. */
   readonly balancing?: Omit<TaskBalancing, 'place'> | undefined;
 }

@@ -1,6 +1,8 @@
 /** The manager's facts about the cluster. */
+
 import { Prefix } from '@skein/netlink';
-import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { sharedNetworksOf } from '../../base/policy/index.ts';
+import type { Network, Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type IPAMConfig,
@@ -79,7 +81,10 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
         scopedPorts: endpoint?.scopedPorts.map((port) => scopeFacts(port, nodes)),
         name: spec?.annotations?.name ?? '',
         aliases: (spec?.task?.networks ?? []).flatMap(({ aliases }) => aliases),
-        names: namesOfService(spec).sort((a, b) => bySearchOrder(rankOf(a), rankOf(b))),
+        names: sharedLast(
+          spec,
+          namesOfService(spec).sort((a, b) => bySearchOrder(rankOf(a), rankOf(b))),
+        ),
         virtualIps:
           endpoint?.virtualIps.map(({ networkId, addr }) => ({ networkId, address: plainAddress(addr) })) ?? [],
         stack: spec?.annotations?.labels['com.docker.stack.namespace'],
@@ -165,4 +170,11 @@ function rangeOf({ subnet, range: chosen, gateway }: IPAMConfig): { range: Prefi
   const [whole, range] = [Prefix.parse(subnet), Prefix.parse(chosen || subnet)];
   const reserved = [whole.network, whole.broadcast, gateway].filter((address) => address && range.contains(address));
   return { range, addresses: Number(range.size) - reserved.length };
+}
+
+/** A limited task searches its stack's own networks first. */
+function sharedLast<Item extends { networkId: string }>(spec: Service['spec'], items: Item[]): Item[] {
+  const isShared = ({ networkId }: Item): number =>
+    Number(sharedNetworksOf(spec?.annotations?.labels).includes(networkId));
+  return items.sort((a, b) => isShared(a) - isShared(b));
 }

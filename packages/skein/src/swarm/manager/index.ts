@@ -5,9 +5,10 @@
 
 export { leaderTimeoutMs, noLeader } from '../replication/index.ts';
 export { NotLeader } from '../store/index.ts';
-export { defaultAddressPools } from './allocator/index.ts';
+export { addressCount, defaultAddressPools, isIngressPort, isPredefined } from './allocator/index.ts';
 export { checkedAuthority } from './ca/index.ts';
 export { healthDurations, isNoOptions } from './comparable-spec.ts';
+export { grantsOfStack } from './control/grants.ts';
 export { defaultsRelease, hasDefault, isChosen } from './defaults.ts';
 export { isNotPromoted, joinMetadata, managerPlugins, notPromoted } from './group/index.ts';
 export { findProxy, type HttpProxies, httpsStatus, readSite, routesOf, thumbprintOf } from './https/index.ts';
@@ -16,7 +17,16 @@ export { Manager, type NewClusterOptions } from './manager.ts';
 export { labelsOf, nameOf, networkIdsOf } from './policy.ts';
 export { currentRules, policyWarnings } from './policy-report.ts';
 export { namesOfService, sharedNameWarnings } from './service-names.ts';
-export { hasFinished, imagePinOf, isAlive, isOnNode, isSameTemplate, isServing, isWanted } from './tasks.ts';
+export {
+  hasFinished,
+  imagePinOf,
+  isAlive,
+  isOnNode,
+  isSameTemplate,
+  isServing,
+  isWanted,
+  satisfiesPlacement,
+} from './tasks.ts';
 export type { Control } from './types.ts';
 export { unlockKeyOf, withKnownKey } from './unlock-key.ts';
 export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';

@@ -1,9 +1,9 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
 import { type Feature, hasFeature } from '../../base/index.ts';
 import { allLabels, type Label, skeinLabels } from '../../base/labels/index.ts';
-import { egressLabel, fromLabel } from '../../base/policy/index.ts';
+import { egressLabel, fromLabel, ownVolumesOf, sharedNetworksOf } from '../../base/policy/index.ts';
 import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
-import { hasBroadcast, readScopes } from '../spec/index.ts';
+import { containerOf, hasBroadcast, readScopes } from '../spec/index.ts';
 import type { ReadTransaction } from '../store/index.ts';
 import { enforcesEgress, isEnforced } from './policy.ts';
 
@@ -58,6 +58,14 @@ export const needs: readonly Need[] = [
     setting: skeinLabels.https.key,
     remedy: upgrade,
     applies: ({ task }) => Boolean(task.spec?.https),
+  },
+  {
+    feature: 'grant-limits',
+    setting: "the check of a limited stack's volumes and host names",
+    remedy: upgrade,
+    applies: ({ task: { serviceAnnotations, spec } }) =>
+      ownVolumesOf(serviceAnnotations?.labels).length > 0 ||
+      (sharedNetworksOf(serviceAnnotations?.labels).length > 0 && Boolean(containerOf({ task: spec })?.hostname)),
   },
   ...allLabels.flatMap(needOfLabel),
   {

@@ -1,15 +1,27 @@
 /** The names by which containers find a service. */
+import { sharedNetworksOf } from '../../base/policy/index.ts';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { Annotations } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 
 const stackOf = (spec: ServiceSpec | undefined): string | undefined =>
   spec?.annotations?.labels['com.docker.stack.namespace'];
 
+/** @returns the aliases that count. On a network that it shares, a service with a grant has none. */
+export const aliasesOn = (networkId: string, aliases: string[], service: Annotations | undefined): string[] =>
+  sharedNetworksOf(service?.labels).includes(networkId) ? [] : aliases;
+
 /** @returns its names on each of its networks, in lower case. */
 export function namesOfService(spec: ServiceSpec | undefined): { networkId: string; names: string[] }[] {
   return (spec?.task?.networks ?? []).map(({ target, aliases }) => ({
     networkId: target,
-    names: [...new Set([spec?.annotations?.name ?? '', ...aliases].map((name) => name.toLowerCase()))].filter(Boolean),
+    names: [
+      ...new Set(
+        [spec?.annotations?.name ?? '', ...aliasesOn(target, aliases, spec?.annotations)].map((name) =>
+          name.toLowerCase(),
+        ),
+      ),
+    ].filter(Boolean),
   }));
 }
 

@@ -112,7 +112,13 @@ export interface Control {
 
   createService(spec: ServiceSpec): Service;
   findService(reference: string): Service;
-  updateService(id: string, version: bigint, spec: ServiceSpec, options: { rollback: 'none' | 'previous' }): Service;
+  /** @param options.labels replace those of the spec that a rollback returns to. */
+  updateService(
+    id: string,
+    version: bigint,
+    spec: ServiceSpec,
+    options: { rollback: 'none' | 'previous'; labels?: Readonly<Record<string, string>> | undefined },
+  ): Service;
   removeService(id: string): void;
   /** Spreads the tasks without data of these services, or of all. */
   rebalance(references: readonly string[], isDryRun: boolean, oneAtATime?: boolean): Rebalancing;

@@ -4,6 +4,7 @@
  */
 export { balancingOf, isBalanceLabel } from './balancing.ts';
 export { parseConstraints, satisfiesConstraints, spreadValue } from './constraints.ts';
+export { containerOf, volumeSources } from './container.ts';
 export { prefersOwnBuild } from './image-pin.ts';
 export {
   hasBroadcast,

@@ -48,6 +48,7 @@ import { lastingVolumes } from './lasting-volumes.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
+import { checkOwners, withOwner } from './own-volumes.ts';
 import type { ProxyHost } from './proxy-host.ts';
 import { checkDisks, noteDisks } from './task-disks.ts';
 import { ImageFetch, type TaskImagesOptions } from './task-images.ts';
@@ -245,6 +246,7 @@ export class ContainerController implements TaskController {
     const { runtime } = this.#context;
     const mounts = this.#mounts();
     if (mounts.length + this.#task.expectedVolumes.length === 0) return;
+    await checkOwners(this.#task, mounts, this.#template(), runtime);
     await checkDisks(this.#task, mounts, runtime.volumes.disks);
     await checkVolumes(this.#task, runtime, step);
     if (step === 'start') await noteDisks(this.#task, mounts, runtime.volumes.disks);
@@ -432,7 +434,10 @@ export class ContainerController implements TaskController {
       name: taskNameOf(this.#task),
       config: containerConfig(spec, this.containerId, template),
       imageId,
-      hostConfig: proxy ? { ...host, Mounts: [...host.Mounts, proxy.mount()] } : host,
+      hostConfig: {
+        ...host,
+        Mounts: [...withOwner(this.#task, host.Mounts, template), ...(proxy ? [proxy.mount()] : [])],
+      },
       ...network,
       files: taskFiles(spec, this.#dependencies, template),
       nameVolume: await lastingVolumes(this.#task, this.#context.runtime),

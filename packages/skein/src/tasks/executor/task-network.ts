@@ -7,7 +7,7 @@ import {
 } from '../../base/containers/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
-import { stackLabel } from '../../base/policy/index.ts';
+import { sharedNetworksOf, stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { type PortConfig, PortConfig_PublishMode, type PortScope } from '../../base/swarmkit/gen/types_pb.js';
 import type {
@@ -97,6 +97,7 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
   );
   const balancing = balancingOf(serviceAnnotations?.labels ?? {});
   const prefix = serviceAnnotations?.labels[containerNamesLabel];
+  const sharedNetworks = sharedNetworksOf(serviceAnnotations?.labels);
   return {
     id: serviceId,
     name: serviceAnnotations?.name ?? '',
@@ -113,6 +114,7 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
     ...(serviceAnnotations?.labels[deploymentLabel] !== undefined && { hasEarlyNames: true }),
     ...(serviceAnnotations?.labels[servesEarlyLabel] === 'true' && { servesEarly: true }),
     ...(prefix && { composeName: `${prefix}-${composeNumber(task)}` }),
+    ...(sharedNetworks.length > 0 && { sharedNetworks }),
     // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.
     hidesClients: source === 'masquerade' || (filtersPackets && source !== 'client'),
   };

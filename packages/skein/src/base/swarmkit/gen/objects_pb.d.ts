@@ -1045,6 +1045,37 @@ export declare type Grant = Message<"docker.swarmkit.v1.Grant"> & {
    * @generated from field: repeated string domains = 7;
    */
   domains: string[];
+
+  /**
+   * Objects of others that the stacks may use.
+   *
+   * @generated from field: repeated string volumes = 8;
+   */
+  volumes: string[];
+
+  /**
+   * @generated from field: repeated string secrets = 9;
+   */
+  secrets: string[];
+
+  /**
+   * @generated from field: repeated string configs = 10;
+   */
+  configs: string[];
+
+  /**
+   * The widest value of skein.policy.egress. Empty allows everything.
+   *
+   * @generated from field: string egress = 11;
+   */
+  egress: string;
+
+  /**
+   * The most addresses on each shared network. 0 stands for a quarter of the network.
+   *
+   * @generated from field: uint32 addresses = 12;
+   */
+  addresses: number;
 };
 
 /**

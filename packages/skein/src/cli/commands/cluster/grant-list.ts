@@ -5,7 +5,7 @@ import type { Context } from '../../command/command.ts';
 import { type Listing, type ListOptions, printList } from '../../output/index.ts';
 import { type KeyLine, wordsWithRole } from '../authorized-keys.ts';
 import { Daemon } from './daemon.ts';
-import { checksGrants, readGrants, standsAlone } from './grants.ts';
+import { checksGrants, readGrants, standsAlone, termsOf } from './grants.ts';
 import { type KeyFile, readKeyFiles } from './key-files.ts';
 import { nameOf } from './roles.ts';
 
@@ -19,11 +19,10 @@ interface Row {
 
 const listing: Listing<Row> = {
   goType: 'grantContext',
-  table: ['Name', 'Role', 'Stacks', 'Networks', 'Domains', 'Key', 'KeptIn', 'Nodes'],
+  table: ['Name', 'Role', 'Stacks', 'Networks', 'Terms', 'Key', 'KeptIn', 'Nodes'],
   cells: { Role: '{{.Role}}{{if .Logs}},logs{{end}}' },
   quiet: 'Name',
   columns: {
-    Domains: { header: 'DOMAINS', value: ({ role }) => (role.Role === 'deploy' ? (role.Domains ?? []).join() : '') },
     KeptIn: { header: 'KEPT IN', value: ({ keptIn }) => keptIn },
     Key: { header: 'KEY', value: ({ key }) => key },
     Logs: { header: '', value: ({ role }) => role.Role === 'read' && role.Logs },
@@ -32,6 +31,7 @@ const listing: Listing<Row> = {
     Nodes: { header: 'NODES', value: ({ nodes }) => nodes.toSorted().join() },
     Role: { header: 'ROLE', value: ({ role }) => role.Role },
     Stacks: { header: 'STACKS', value: ({ role }) => (role.Role === 'deploy' ? role.Stacks.join() : '') },
+    Terms: { header: 'TERMS', value: ({ role }) => termsOf(role).join(' ') },
   },
 };
 

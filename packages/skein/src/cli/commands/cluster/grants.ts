@@ -4,6 +4,8 @@ import type { AccessRequest, SwarmGrants, SwarmNode } from '../../../base/engine
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { errorText } from '../../../base/errors.ts';
 import { readSettingsFile } from '../../../base/input/files.ts';
+import type { Feature } from '../../../base/swarmkit/features.ts';
+import { shellWord } from '../../../base/text/shell-word.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { fingerprintOf, grantLine, isWholeKey, type KeyLine, wordsWithKey, wordsWithRole } from '../authorized-keys.ts';
@@ -13,9 +15,11 @@ import { isManager, nameOf, sshOf } from './roles.ts';
 
 const noGrants: SwarmGrants = { Grants: [], RevokedNames: [], RevokedKeys: [] };
 
+const announces = (node: SwarmNode, feature: Feature): boolean =>
+  node.Description?.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Skein' && Name === feature) ?? false;
+
 /** A node with an earlier release admits whatever its own lines say. */
-export const checksGrants = (node: SwarmNode): boolean =>
-  node.Description?.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Skein' && Name === 'grants') ?? false;
+export const checksGrants = (node: SwarmNode): boolean => announces(node, 'grants');
 
 /** A manager of an earlier release does not have the routes. */
 function unlessEarlier(error: unknown): undefined {
@@ -38,6 +42,15 @@ export const standsAlone = (
   !RevokedNames.includes(role.Name) &&
   !RevokedKeys.includes(key) &&
   !Grants.some(({ Name, Key }) => Name === name || Key === key);
+
+/** @returns the flags of a role that 0.4.0 does not have, with their values. */
+export function termsOf(role: AccessRequest): string[] {
+  if (role.Role === 'read') return [];
+  const { Domains: domain, Volumes: volume, Secrets: secret, Configs: config, Egress, Addresses } = role;
+  return Object.entries({ domain, volume, secret, config, egress: Egress, addresses: Addresses }).flatMap(
+    ([flag, value]) => (value === undefined ? [] : `--${flag}=${shellWord(String(value))}`),
+  );
+}
 
 /** @returns the key without its comment. */
 function publicKeyOf(path: string): string {
@@ -67,8 +80,9 @@ export async function grant(context: Context, role: AccessRequest, keyFile: stri
     throw new CommandError(
       `the managers have different releases, and ${earlier.map(nameOf).join(', ')} cannot check grants: run "${program} cluster upgrade" first`,
     );
-  if (!isKept && role.Role === 'deploy' && role.Domains)
-    throw new CommandError(`the managers' release does not know --domain: run "${program} cluster upgrade" first`);
+  const [term] = termsOf(role);
+  if (!isKept && term)
+    throw new CommandError(`the managers' release does not know ${term}: run "${program} cluster upgrade" first`);
   // A worker of an earlier release would keep admitting the name's former key or role.
   const files = await readKeyFiles(context, nodes, (node) => isManager(node) || !checksGrants(node));
   // The grant would lock the former key out, and let the new one in nowhere.
@@ -99,6 +113,11 @@ export async function grant(context: Context, role: AccessRequest, keyFile: stri
     if (!failure && isManager(node))
       context.out.write(`${nameOf(node)}: ${Name} has the role ${role.Role} at ${sshOf(node)}\n`);
   const failures = written.flatMap(({ failure }) => failure ?? []);
+  const unable = role.Role === 'deploy' && isKept ? nodes.filter((node) => !announces(node, 'grant-limits')) : [];
+  if (unable.length > 0)
+    context.err.write(
+      `Warning: ${unable.map(nameOf).join(', ')} cannot check who owns a volume, so the key's services with new volumes do not run there: run this version of Skein on these nodes\n`,
+    );
   if (failures.length > 0) throw new CommandError([...failures, 'Run the command again for these nodes.'].join('\n'));
 }
 

@@ -270,3 +270,7 @@ function hosts(subnet: Subnet): { first: Address; last: Address } {
   const last = lastAddress(subnet);
   return { first: subnet.base + 1n, last: familyOf(subnet.base) === 'IPv4' ? last - 1n : last };
 }
+
+/** @returns the number of IPv4 addresses that the cluster can allocate on a network. */
+export const addressCount = (network: Network): number =>
+  Number(addressRanges(network, 'IPv4').reduce((sum, { first, last }) => sum + last - first + 1n, 0n));

@@ -11,6 +11,7 @@ import {
 import { type NetworkAttachmentConfig, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { aliasesOn } from '../service-names.ts';
 import { isOnNode, isWanted, setStatus } from '../tasks.ts';
 import type { AddressBook } from './addresses.ts';
 import { findIngress, isOverlay, networkName, proxyNetworksOf } from './networks.ts';
@@ -49,6 +50,8 @@ export function allocateTask(tx: WriteTransaction, stored: Task, now: number, bo
   task.networks = overlays.allOrNothing(() =>
     wanted.map(({ network, config }) => attachmentOf(tx, network, config, overlays)),
   );
+  for (const each of task.networks)
+    each.aliases = aliasesOn(each.network?.id ?? '', each.aliases, task.serviceAnnotations);
   setStatus(task, now, TaskState.PENDING, allocatedMessage);
   tx.update('task', task);
 }

@@ -6,7 +6,7 @@
  */
 
 export { contains, overlaps, parseAddress, parseSubnet } from '../../../base/network/subnet.ts';
-export { AddressBook } from './addresses.ts';
+export { AddressBook, addressCount } from './addresses.ts';
 export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';
 export { growNetwork, knowsSubnet } from './growth.ts';
@@ -18,6 +18,7 @@ export {
   findIngress,
   isAddressOf,
   isOverlay,
+  isPredefined,
   isProxyNetwork,
   type NetworkAllocationOptions,
   networkName,

@@ -64,6 +64,9 @@ export function isOverlay(network: Network): boolean {
   return (network.spec?.driverConfig?.name || overlayDriver) === overlayDriver;
 }
 
+/** @returns whether it is `host` or `bridge`, which every node has. */
+export const isPredefined = ({ spec }: Network): boolean => spec?.annotations?.labels[predefinedLabel] === 'true';
+
 export function findIngress(tx: ReadTransaction): Network | undefined {
   return tx.list('network').find((network) => network.spec?.ingress);
 }

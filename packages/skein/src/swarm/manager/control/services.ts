@@ -1,7 +1,7 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
-import { proxyPorts } from '../../../base/labels/index.ts';
+import { type Labels, proxyPorts } from '../../../base/labels/index.ts';
 import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -58,12 +58,12 @@ export function serviceControl({ store, localRoutes, quarantine, now = Date.now 
         return service;
       }),
     findService: (reference) => store.view((tx) => find(tx, 'service', reference)),
-    updateService: (id, version, spec, { rollback }) =>
+    updateService: (id, version, spec, { rollback, labels }) =>
       write((tx) => {
         const service = clone(ServiceSchema, get(tx, 'service', id));
         startFrom(service, version);
         service.displacedTasks = [];
-        if (rollback === 'previous') rollBack(service, now());
+        if (rollback === 'previous') rollBack(service, now(), labels);
         else replaceSpec(tx, service, accept(tx, spec, service.spec), version);
         if (isJob(service))
           planJob(tx, service, now(), { before: tx.get('service', id), isRollback: rollback === 'previous' });
@@ -139,9 +139,10 @@ function hasNeverRun(tx: ReadTransaction, service: Service): boolean {
 }
 
 /** Swaps the current and the previous spec. */
-function rollBack(service: Service, now: number): void {
+function rollBack(service: Service, now: number, labels: Labels | undefined): void {
   const { spec, specVersion, previousSpec, previousSpecVersion } = service;
   if (!previousSpec) throw new RpcError('FailedPrecondition', `service ${service.id} does not have a previous spec`);
+  if (labels && previousSpec.annotations) previousSpec.annotations.labels = { ...labels };
   service.spec = previousSpec;
   service.specVersion = previousSpecVersion;
   service.previousSpec = spec;

@@ -1,4 +1,5 @@
 /** The service list that nodes get (docs/adr/0032-waiting-connections.md), computed once for all of them. */
+
 import { create, equals } from '@bufbuild/protobuf';
 import { defaultWaitMs, parseWait, skeinLabels } from '../../../base/labels/index.ts';
 import {
@@ -15,6 +16,7 @@ import { attachmentConfigs } from '../allocator/services.ts';
 import { hasDefault } from '../defaults.ts';
 import { expectsTask } from '../expected-task.ts';
 import { labelsOf, nameOf } from '../policy.ts';
+import { aliasesOn } from '../service-names.ts';
 import { isJob } from '../tasks.ts';
 import type { EndedTasks } from './ended-tasks.ts';
 
@@ -91,7 +93,9 @@ function listed(tx: ReadTransaction, service: Service): ListedService | undefine
       id,
       isIngress,
       virtualIps: own.map(({ addr }) => addr.split('/')[0] ?? ''),
-      aliases: attachmentConfigs(service.spec).flatMap(({ target, aliases }) => (target === id ? aliases : [])),
+      aliases: attachmentConfigs(service.spec).flatMap(({ target, aliases }) =>
+        target === id ? aliasesOn(id, aliases, service.spec?.annotations) : [],
+      ),
       ports: isIngress ? meshPorts(service) : [],
     };
   });
