@@ -14,6 +14,7 @@ import { callAs, forcedCommand } from './access/client.ts';
 import { checkGrants } from './access/grants.ts';
 import { hostileSpecs, specWith } from './access/hostile.ts';
 import { checkLogins } from './access/logins.ts';
+import { checkTeams } from './access/teams.ts';
 
 const mark = 'PLANTED';
 const bank = `services:
@@ -162,13 +163,14 @@ test('tools and roles', async (t) => {
             role,
             method,
             url,
-            method === 'POST' ? { Name: 'bank_new' } : undefined,
+            method === 'POST' ? { Name: 'bank_new', serveraddress: '127.0.0.1:1' } : undefined,
           );
           assert.ok(
             ![mark, btoa(`${mark}-file`), tokens].some((value) => text.includes(value)),
             `${role.Role} ${url}: ${text}`,
           );
-          if (method !== 'GET' && method !== 'HEAD')
+          if (role === deployer && path === '/auth') assert.match(text, /127\.0\.0\.1:1.*refused/);
+          else if (method !== 'GET' && method !== 'HEAD')
             assert.match(String(status), /^40[03]$/, `${role.Role} ${method} ${url}: ${text}`);
           if (status === 200 && text.includes('bank_')) served.add(`${role.Role} ${socket === worker} ${path}`);
         }
@@ -300,6 +302,9 @@ test('tools and roles', async (t) => {
   await setRole(cluster, 'node2', 'manager');
   await t.test("a stored login goes only to its registry, and with a role's updates only to its repository", () =>
     checkLogins(cluster, directory.path),
+  );
+  await t.test('a key gets only the volumes, secrets and names of its stack', () =>
+    checkTeams(script, directory.path, worker),
   );
   await t.test('a key stays revoked on a manager that was demoted and out of reach', () => checkGrants(cluster));
 });

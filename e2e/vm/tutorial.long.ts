@@ -58,11 +58,12 @@ async function build(laptop: Container, internet: Internet): Promise<void> {
   assert.ok((await laptop.run('skein run --rm app cat /seen')).includes(`Address: ${internet.address}\n`));
 }
 
-/** Follows docs/operations/access.md. */
+/** Follows docs/operations/access.md with a login that needs sudo. core/ci-runner.long.ts runs the whole job. */
 async function deployFromCi(laptop: Container): Promise<void> {
-  const [keygen, grant, deploy = '', revoke = ''] = commandsOf('docs/operations/access.md#a-key-for-ci', 4);
+  const [keygen, secret, grant, , revoke = ''] = commandsOf('docs/operations/access.md#a-key-for-ci', 5);
+  const deploy = commandsOf('docs/operations/access.md#the-job-in-ci', 7).at(-1) ?? '';
   const file = 'services: {shop: {image: "nginx:1", deploy: {labels: {skein.https: "shop.example.com:80"}}}}';
-  await laptop.run(`${keygen} && ${grant} && printf '${file}' >shop.yaml`, commandMs);
+  await laptop.run(`${keygen} && ${secret} && ${grant} && mkdir job && printf '${file}' >job/compose.yaml`, commandMs);
   // Debian 12's own docker cannot wait for a stack.
   laptop.give(findProgram('docker') ?? assert.fail('docker is missing'), 'docker');
   await laptop.run('ln -s /tmp/share/docker /usr/local/bin/');
@@ -71,7 +72,7 @@ async function deployFromCi(laptop: Container): Promise<void> {
       `printf 'IdentityFile /root/ci\\nIdentitiesOnly yes' >.ssh/config; trap 'rm .ssh/config' EXIT; ${line}`,
       commandMs,
     );
-  const deployAs = deploy.replace('root@', `${user}@`);
+  const deployAs = deploy.replace('root@', `${user}@`).replace('compose.yaml', 'job/compose.yaml');
   await asCi(deployAs);
   await eventually('its name works', () => laptop.run('curl -fsS https://shop.example.com'), patienceMs, 1000);
   await assert.rejects(asCi(deployAs.replace(/shop$/, 'reader')), /ci has the role deploy, which may not/);
