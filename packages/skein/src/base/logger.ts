@@ -1,16 +1,23 @@
-import { type Logger, pino } from 'pino';
+import { type DestinationStream, type Logger, pino } from 'pino';
+import { printable } from './text/printable.ts';
 
 export type { Logger } from 'pino';
 
 /** @returns a logger that writes JSON lines to standard error, `level` as in pino (`debug`, `info`, …). */
-export const createLogger = (level: string): Logger => createAdjustableLogger(level).logger;
+export const createLogger = (level: string, destination?: DestinationStream): Logger =>
+  createAdjustableLogger(level, destination).logger;
 
 /** Like `createLogger`. `setLevel` also changes loggers that were derived from it. */
-export function createAdjustableLogger(level: string): { logger: Logger; setLevel: (level: string) => void } {
+export function createAdjustableLogger(
+  level: string,
+  destination: DestinationStream = pino.destination(2),
+): { logger: Logger; setLevel: (level: string) => void } {
   /** BOUNDED by the components of the daemon. */
   const all = new Set<Logger>();
   const options = { level, base: undefined, timestamp: pino.stdTimeFunctions.isoTime };
-  const logger = pino({ ...options, onChild: (child) => void all.add(child) }, pino.destination(2));
+  // JSON leaves C1 controls and bidirectional marks as they are, and a terminal would obey them.
+  const hooks = { streamWrite: (line: string) => printable(line, '\n') };
+  const logger = pino({ ...options, hooks, onChild: (child) => void all.add(child) }, destination);
   all.add(logger);
   return {
     logger,
