@@ -1,6 +1,6 @@
 /** Takes a request from its route to its reply: the client's role, other nodes, the leader, and the audit log. */
 import { SkeinError } from '../base/index.ts';
-import { audit, type Claim, confirm, type Role, type Rule, resultOf, ruleFor } from './access/index.ts';
+import { Audit, type Claim, confirm, type Role, type Rule, resultOf, ruleFor } from './access/index.ts';
 import { httpStatus } from './errors.ts';
 import { answerAsManager, type OriginalRequest } from './leader.ts';
 import { relayed } from './relay.ts';
@@ -25,16 +25,13 @@ export async function answer(
   original: OriginalRequest,
   client: Client,
 ): Promise<Reply> {
-  const { via, role, claim, isNode } = client;
-  let body: unknown;
+  const { role, claim, isNode } = client;
+  const audit = new Audit(engine, route, given, client);
   const json = async (): Promise<unknown> => {
-    body = await given.json();
-    return body;
+    audit.body = await given.json();
+    return audit.body;
   };
   const call = { ...given, json };
-  const note = (result: number | 'begun'): void => {
-    if (!isNode) audit(engine.logger, { via, role, route, path: call.path, query: call.query, body }, result);
-  };
   try {
     client.check?.(route, call);
     // A worker would have to ask over the network. Its connections end with their next review.
@@ -42,22 +39,22 @@ export async function answer(
     const rule = role ? ruleFor(engine, role, route) : {};
     const remote = isNode ? undefined : await relayed(engine, route, call, original.url, role);
     const reply =
-      remote ?? reduced(await answerAsManager(engine.swarm, checked(route.handler, rule), call, original), rule);
-    note(resultOf(reply));
+      remote ?? reduced(await answerAsManager(engine.swarm, checked(route.handler, rule, audit), call, original), rule);
+    audit.write(resultOf(reply));
     return reply;
   } catch (error) {
-    note(httpStatus(error));
+    audit.write(httpStatus(error));
     throw error;
   }
 }
 
-const checked = (handler: Handler, { check }: Rule): Handler =>
-  check === undefined
-    ? handler
-    : async (call) => {
-        await check(call);
-        return await handler(call);
-      };
+const checked =
+  (handler: Handler, { check }: Rule, audit: Audit): Handler =>
+  async (call) => {
+    audit.findObject();
+    if (check) await check(call);
+    return await handler(call);
+  };
 
 function reduced(reply: Reply, { view }: Rule): Reply {
   if (view === undefined) return reply;

@@ -4,6 +4,6 @@
  * `admission.ts` asks the swarm which role a client has.
  */
 export { Admitted, confirm, serveGrants } from './admission.ts';
-export { audit, resultOf } from './audit.ts';
+export { Audit, resultOf } from './audit.ts';
 export { type Claim, type Role, roleShape } from './roles.ts';
 export { keyOf, type Rule, ruleFor } from './rules.ts';

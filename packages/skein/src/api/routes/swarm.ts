@@ -71,7 +71,11 @@ export function swarmRoutes(engine: Engine): Route[] {
       await node.leave(flagParameter(call, 'force'));
       return empty(200);
     }),
-    get('/swarm', () => json(swarm(node.control().cluster()))),
+    get('/swarm', (call) => {
+      const shown = swarm(node.control().cluster());
+      // Without the tokens, the request leaves no line in the audit log.
+      return json(flagParameter(call, 'tokens', true) ? shown : { ...shown, JoinTokens: { Worker: '', Manager: '' } });
+    }),
     post('/swarm/update', (call) => update(engine, call)),
     get('/swarm/unlockkey', () => json({ UnlockKey: confirmedKey(engine) })),
     post('/swarm/unlock', async (call) => {

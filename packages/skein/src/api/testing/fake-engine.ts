@@ -258,7 +258,9 @@ export class FakeEngine implements AsyncDisposable {
   readonly socketPath = join(this.directory, 'docker.sock');
   #server: EngineServer | undefined;
 
-  static async start(options: Pick<EngineOptions, 'tcp' | 'metrics' | 'headersTimeoutMs'> = {}): Promise<FakeEngine> {
+  static async start(
+    options: Partial<Pick<EngineOptions, 'tcp' | 'metrics' | 'headersTimeoutMs' | 'logger'>> = {},
+  ): Promise<FakeEngine> {
     const engine = new FakeEngine();
     engine.#server = await startEngine({
       ...options,
@@ -277,7 +279,7 @@ export class FakeEngine implements AsyncDisposable {
       nodeVolumes: noNodeVolumes,
       nodes: noNodes,
       events: engine.events,
-      logger: silentLogger(),
+      logger: options.logger ?? silentLogger(),
       version: { version: '0.1.0', gitCommit: 'abcdef0', buildTime: '2026-11-25T00:00:00Z' },
       host: {
         id: 'f3b0c442-98fc-1c14-9afb-f4c8996fb924',

@@ -292,6 +292,7 @@ export class FakeRuntime implements ContainerRuntime {
   hasFinished = (): boolean => false;
   hasStoppedWithHost = (): boolean => false;
 
+  nameOf = (id: string): string => this.#get(id).Name.slice(1);
   restartsOf = () => ({ policy: undefined, count: 0 });
   async startFailed(): Promise<void> {}
   async reachMounts(): Promise<void> {}

@@ -347,6 +347,8 @@ export class Runtime implements ContainerRuntime {
 
   state = (id: string): ContainerState => ({ ...this.#register.get(id).state });
 
+  nameOf = (id: string): string => this.#register.get(id).record.name;
+
   hasFinished = (id: string): boolean => this.#register.get(id).hasFinished;
 
   hasStoppedWithHost(id: string): boolean {

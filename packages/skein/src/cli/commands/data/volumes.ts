@@ -41,7 +41,7 @@ export const move = command(
   `,
   async (context, flags, [Volume = '', Node = '']) => {
     // The move waits for a manager that is away. Without any, the command has to fail at once.
-    await context.client.get('/swarm');
+    await context.client.get('/swarm', { query: { tokens: 'false' } });
     await moveVolume(context, { Volume, Node, From: flags.text('from') }, flags.on('leave-behind'));
   },
 );

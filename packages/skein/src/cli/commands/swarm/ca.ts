@@ -34,7 +34,7 @@ export const certificateAuthority = command(
       if (flags.on('detach')) return;
       await waitForRotation(context, flags.on('quiet'));
     }
-    const root = (await context.client.get('/swarm')).TLSInfo?.TrustRoot;
+    const root = (await context.client.get('/swarm', { query: { tokens: 'false' } })).TLSInfo?.TrustRoot;
     if (!root) throw new CommandError('No CA information available');
     context.out.write(`${root.trim()}\n`);
   },
@@ -70,7 +70,7 @@ async function waitForRotation(context: Context, quiet: boolean): Promise<void> 
 
 /** @returns whether the rotation is complete. */
 async function showRotation({ client }: Context, board: ProgressBoard): Promise<boolean> {
-  const swarm = await client.get('/swarm');
+  const swarm = await client.get('/swarm', { query: { tokens: 'false' } });
   const nodes = await client.list('/nodes');
   const wanted = swarm.TLSInfo ?? {};
   const same = (node: SwarmNode, field: keyof TlsInfo) => node.Description?.TLSInfo?.[field] === wanted[field];

@@ -66,6 +66,8 @@ export interface ContainerRuntime extends AsyncDisposable {
    * @throws SkeinError NotFound `No such container: X`, InvalidArgument for an ambiguous prefix.
    */
   find(reference: string): string;
+  /** @returns the name without a slash. @throws SkeinError NotFound. */
+  nameOf(id: string): string;
   create(spec: ContainerCreate): Promise<void>;
   /** @returns Docker's warnings for limits that this host's kernel does not support, and that containers do not get. */
   limitWarnings(limits: Partial<HostConfig>): string[];
