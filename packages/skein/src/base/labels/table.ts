@@ -121,6 +121,17 @@ export const skeinLabels = {
     ],
     applies: 'to new tasks: run `docker service update --force`',
   },
+  peerAddress: {
+    ...ofService,
+    key: 'skein.peer-address',
+    page: 'stack-files.md#trust-by-name',
+    values: ['virtual-ip', 'task'],
+    effect: [
+      'While the service has one replica, servers see its TCP connections come from its virtual IP. `--compose` sets this on new services',
+      "Servers see the task's address. This is the default",
+    ],
+    applies: 'to new tasks: run `docker service update --force`',
+  },
   publishAddress: {
     ...ofPort,
     key: 'skein.publish.PORT.address',

@@ -60,6 +60,8 @@ export interface BalancedClient {
   readonly networkNamespace: string;
   /** Networks whose services it can reach, with their subnets in CIDR notation. */
   readonly networks: readonly { readonly id: string; readonly subnets: readonly string[] }[];
+  /** Its own addresses on these networks. */
+  readonly addresses?: readonly string[] | undefined;
   /**
    * It has CAP_NET_ADMIN, so it may have firewall rules that need connection tracking. Then all its connections are
    * tracked.

@@ -32,6 +32,7 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     virtualIpv6: endpoint.virtualIpv6 ?? '',
     earlyNames: endpoint.hasEarlyNames ?? false,
     servesEarly: endpoint.servesEarly ?? false,
+    showsVirtualIp: endpoint.showsVirtualIp ?? false,
     warmsUp: endpoint.warmsUp ?? false,
     openPorts: [...(endpoint.openPorts ?? [])],
   });

@@ -65,7 +65,11 @@ export class StartingNames {
   #set(id: string, networkId: string, record: EndpointRecord | undefined): void {
     if (record === undefined) this.#known.delete(id);
     else this.#known.add(id);
-    const named = record && { ...namesOf(record), earlyNames: record.earlyNames };
+    const named = record && {
+      ...namesOf(record),
+      earlyNames: record.earlyNames,
+      isAtVirtualIp: record.servesEarly && record.showsVirtualIp,
+    };
     this.#server.tell([factKey('starting', id), named && { kind: 'starting', id, networkId, record: named }]);
   }
 

@@ -92,6 +92,8 @@ export interface PublishedEndpoint {
   readonly hasEarlyNames?: boolean | undefined;
   /** While the task starts, it is the last resort of its virtual IP. */
   readonly servesEarly?: boolean | undefined;
+  /** Servers see the task's connections as coming from its virtual IP, while its service has one replica. */
+  readonly showsVirtualIp?: boolean | undefined;
   /** The task is new and does not listen yet, so it gets no connections. */
   readonly warmsUp?: boolean | undefined;
   /** TCP ports at which the task listens. */

@@ -58,20 +58,21 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     local: endpoint.isLocal,
     ...(service?.hasEarlyNames && { hasEarlyNames: true }),
     ...(service?.servesEarly && { servesEarly: true }),
+    ...(service?.showsVirtualIp && { showsVirtualIp: true }),
   };
 }
 
 /** @returns undefined if the container is not on a network with services. */
 export function balancedClient(spec: ContainerNetworkSpec, attached: OverlayContainer): BalancedClient | undefined {
   const ingress = attached.endpoints.find(({ network }) => network.ingress);
-  const networks = attached.endpoints
-    .filter((endpoint) => endpoint !== ingress)
-    .map(({ network }) => ({ id: network.id, subnets: subnetsOf(network) }));
+  const others = attached.endpoints.filter((endpoint) => endpoint !== ingress);
+  const networks = others.map(({ network }) => ({ id: network.id, subnets: subnetsOf(network) }));
   if (networks.length === 0 && ingress === undefined) return undefined;
   return {
     containerId: spec.containerId,
     networkNamespace: attached.networkNamespace,
     networks,
+    addresses: others.flatMap(({ address, ipv6Address }) => [address, ipv6Address || []].flat()).map(plainAddress),
     filtersPackets: spec.filtersPackets,
     ingress: ingress && {
       networkId: ingress.network.id,

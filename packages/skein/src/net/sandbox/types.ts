@@ -89,6 +89,8 @@ export interface ServiceMembership {
   readonly hasEarlyNames?: boolean | undefined;
   /** While the service has no healthy task, its virtual IP leads to the starting ones. */
   readonly servesEarly?: boolean | undefined;
+  /** Servers see the task's connections as coming from its virtual IP, while its service has one replica. */
+  readonly showsVirtualIp?: boolean | undefined;
   /** The task's name under Compose: `PROJECT-SERVICE-1`. */
   readonly composeName?: string | undefined;
   /** The IDs of the networks on which the task has only the names that no user can choose. */

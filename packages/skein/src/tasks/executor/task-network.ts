@@ -113,6 +113,7 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
     ...(balancing && { balancing }),
     ...(serviceAnnotations?.labels[deploymentLabel] !== undefined && { hasEarlyNames: true }),
     ...(serviceAnnotations?.labels[servesEarlyLabel] === 'true' && { servesEarly: true }),
+    ...(serviceAnnotations?.labels[skeinLabels.peerAddress.key] === 'virtual-ip' && { showsVirtualIp: true }),
     ...(prefix && { composeName: `${prefix}-${composeNumber(task)}` }),
     ...(sharedNetworks.length > 0 && { sharedNetworks }),
     // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.

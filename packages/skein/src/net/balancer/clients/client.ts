@@ -1,12 +1,13 @@
 /** A container of this host: the rules that balance its connections, and its part in the routing mesh. */
 
 import { isIPv6 } from 'node:net';
-import { NftablesError, Prefix, sendSegments } from '@skein/netlink';
+import { NftablesError, normalizeAddress, Prefix, sendSegments } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
 import type { TableWatch } from '../../nftables/index.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { Report } from '../problems.ts';
 import type { TaskPrograms } from '../programs/task-programs.ts';
+import type { Callers } from '../services/callers.ts';
 import type { ClusterServices } from '../services/cluster-services.ts';
 import { type Backends, portKey, type ServiceKey } from '../services/service-table.ts';
 import { Steering } from '../services/steering.ts';
@@ -131,7 +132,7 @@ export class Client implements Disposable {
     const { containerId } = spec;
     const networks = spec.networks.map(({ id }) => [services.virtualServices(id), services.table.steered(id)] as const);
     const found = this.#steering.steer(networks, scopes.node);
-    const isAtSocket = connectTime.apply(kernel.namespace, found, roundRobinOffset(containerId));
+    const isAtSocket = connectTime.apply(kernel.namespace, found, roundRobinOffset(containerId), this.#callers());
     this.#translatesServices ||= !isAtSocket || this.#needsTranslation();
     if (!this.#translatesServices && spec.ingress === undefined) return;
     this.#hasTables = true;
@@ -214,6 +215,14 @@ export class Client implements Disposable {
     this.#releaseReturnPath();
     this.#context.tables.release(this.kernel);
     this.kernel[Symbol.dispose]();
+  }
+
+  /** Leaves out the container itself, because programs recognize a local client by their own address. */
+  #callers(): Callers {
+    const { networks, addresses = [] } = this.#spec;
+    const callers = new Map(networks.flatMap(({ id }) => [...this.#context.services.table.callers(id)]));
+    for (const address of addresses) callers.delete(normalizeAddress(address));
+    return callers;
   }
 
   /** Without a return path, the task sees the address of the entrance instead of the client's. */

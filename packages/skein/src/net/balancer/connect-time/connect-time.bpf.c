@@ -1,7 +1,8 @@
 /*
  * Load-balances virtual IPs at the socket. When a process of the cgroup connects or sends a datagram to a virtual IP, the
  * kernel uses the address of a task instead, so that packets need no translation. Other addresses do not change. Programs
- * see the virtual IP as the address of their peer, and as the sender of datagrams.
+ * see the virtual IP as the address of their peer, and as the sender of datagrams. A server also sees it as the address
+ * of a client that is in `callers`.
  *
  * Addresses are IPv6 or IPv4-mapped (RFC 4291 section 2.5.5.2), in network byte order.
  */
@@ -60,6 +61,8 @@ struct map connections HASH(u64, struct connection, 1 << 17);
 struct map flows RECENT(struct peer, struct connection, 1 << 14);
 /* Task → the virtual IP to which the socket has sent. */
 struct map senders RECENT(struct peer, struct address, 1 << 14);
+/* Namespace and address of a task → the virtual IP that servers see in its place. */
+struct map callers HASH(struct service_key, struct address, 1 << 17);
 
 static long (*map_delete)(void *map, const void *key) = (void *)BPF_FUNC_map_delete_elem;
 static u64 (*socket_cookie)(void *context) = (void *)BPF_FUNC_get_socket_cookie;
@@ -130,6 +133,11 @@ INLINE struct address *connect_to(struct bpf_sock_addr *context, const struct ad
 		/* Unlike a connection, a datagram socket can get another peer. */
 		if (is_datagram && lookup(&connections, &cookie))
 			map_delete(&connections, &cookie);
+		/* A client that names a task by its own address keeps seeing that address. */
+		if (!is_datagram && lookup(&callers, &connection.to)) {
+			connection.task = *address;
+			update(&connections, &cookie, &connection, BPF_ANY);
+		}
 		return 0;
 	}
 	connection.task = *task;
@@ -247,13 +255,19 @@ SECTION("recvmsg6") int skein_receive6(struct bpf_sock_addr *context)
 	return ALLOW;
 }
 
-/* The virtual IP to which the socket is connected, or NULL. */
+/* The virtual IP to which the socket is connected, or NULL. accept() also reports the peer through these programs. */
 INLINE struct address *connected_to(struct bpf_sock_addr *context, const struct address *address)
 {
 	u64 cookie = socket_cookie(context);
 	struct connection *connection = lookup(&connections, &cookie);
+	struct service_key caller = {.virtual_ip = *address};
 
-	return connection && is_same(&connection->task, address) ? &connection->to.virtual_ip : 0;
+	if (connection && is_same(&connection->task, address))
+		return &connection->to.virtual_ip;
+	if (context->protocol != PROTOCOL_TCP)
+		return 0;
+	caller.namespace = namespace_cookie(context);
+	return lookup(&callers, &caller);
 }
 
 SECTION("peername4") int skein_peer4(struct bpf_sock_addr *context)

@@ -1,7 +1,9 @@
 /** Virtual IPs at the socket, where the kernel can. */
 import { NetworkNamespace, TcpConnections, UdpConnections } from '@skein/netlink';
 import { errorText, type Logger, noteBpfRefusal } from '../../../base/index.ts';
+import type { Callers } from '../services/callers.ts';
 import type { WrongBalance } from '../types.ts';
+import { CallerMap } from './caller-map.ts';
 import { NamespaceMaps, type Services, servicesInMaps } from './namespace-maps.ts';
 import { balancedServices, ConnectPrograms, detachPrograms } from './programs.ts';
 import { type BalancedConnection, balancedConnection } from './records.ts';
@@ -30,9 +32,12 @@ export interface ConnectTime extends Disposable {
   /**
    * Balances connections and datagrams from the namespace to these virtual IPs. Errors are logged.
    * @param offset where the round robin starts.
+   * @param callers the clients that its servers see under a virtual IP.
    * @returns whether it worked. If not, only nft balances the namespace.
    */
-  apply(namespace: NetworkNamespace, services: Services, offset: number): boolean;
+  apply(namespace: NetworkNamespace, services: Services, offset: number, callers?: Callers): boolean;
+  /** @returns the callers that this daemon or an earlier one has written for the namespace. */
+  callers(namespace: NetworkNamespace): Callers;
   /** @returns what an earlier daemon has written for the namespace. */
   inherited(namespace: NetworkNamespace): Services;
   /** Deletes what an earlier daemon has written for namespaces that are gone. Errors are logged. */
@@ -83,6 +88,7 @@ function openInKernel(cgroup: string, options: ConnectTimeOptions, logger: Logge
 class KernelConnectTime implements ConnectTime {
   readonly hasWholeHost: boolean;
   readonly #programs: ConnectPrograms;
+  readonly #callers: CallerMap;
   readonly #logger: Logger;
   /** BOUNDED by the containers of this host. */
   readonly #maps = new Map<NetworkNamespace, NamespaceMaps>();
@@ -92,6 +98,7 @@ class KernelConnectTime implements ConnectTime {
   private constructor(programs: ConnectPrograms, hasWholeHost: boolean, logger: Logger) {
     this.hasWholeHost = hasWholeHost;
     this.#programs = programs;
+    this.#callers = new CallerMap(programs.maps.callers);
     this.#logger = logger;
     this.#inherited = servicesInMaps(programs.maps);
   }
@@ -104,11 +111,12 @@ class KernelConnectTime implements ConnectTime {
     return new KernelConnectTime(ConnectPrograms.load(cgroup, formerCgroup), hasWholeHost, logger);
   }
 
-  apply(namespace: NetworkNamespace, services: Services, offset: number): boolean {
+  apply(namespace: NetworkNamespace, services: Services, offset: number, callers: Callers = new Map()): boolean {
     try {
       this.#programs.ensureAttached();
       const maps = this.#maps.get(namespace) ?? this.#open(namespace);
       const revived = maps.reconcile(services, offset);
+      this.#callers.reconcile(maps.cookie, callers);
       // While a virtual IP has no tasks, datagram sockets are connected to the virtual IP itself.
       if (revived.length > 0) moveDatagrams(namespace, new Map(), new Set(revived.map(hexOf)));
       return true;
@@ -123,6 +131,10 @@ class KernelConnectTime implements ConnectTime {
     return this.#inherited.get(namespace.cookie()) ?? new Map();
   }
 
+  callers(namespace: NetworkNamespace): Callers {
+    return this.#callers.of(namespace.cookie());
+  }
+
   forgetInherited(): void {
     if (this.#inherited.size === 0) return;
     const inherited = [...this.#inherited];
@@ -131,7 +143,7 @@ class KernelConnectTime implements ConnectTime {
       // Containers of other daemons on this host are in the same maps.
       const inUse = NetworkNamespace.cookiesInUse();
       for (const [cookie, services] of inherited)
-        if (!inUse.has(cookie)) new NamespaceMaps(cookie, this.#programs.maps, services).clear();
+        if (!inUse.has(cookie)) this.#clear(new NamespaceMaps(cookie, this.#programs.maps, services));
     } catch (error) {
       this.#logger.error({ error: errorText(error) }, 'cannot remove former containers from the BPF maps');
     }
@@ -145,7 +157,7 @@ class KernelConnectTime implements ConnectTime {
     const maps = this.#maps.get(namespace);
     this.#maps.delete(namespace);
     try {
-      maps?.clear();
+      if (maps) this.#clear(maps);
     } catch (error) {
       this.#logger.error({ error: errorText(error) }, 'cannot remove a container from the BPF maps');
     }
@@ -178,6 +190,11 @@ class KernelConnectTime implements ConnectTime {
     this.#programs[Symbol.dispose]();
   }
 
+  #clear(maps: NamespaceMaps): void {
+    this.#callers.reconcile(maps.cookie, new Map());
+    maps.clear();
+  }
+
   #open(namespace: NetworkNamespace): NamespaceMaps {
     const cookie = namespace.cookie();
     const maps = new NamespaceMaps(cookie, this.#programs.maps, this.#inherited.get(cookie));
@@ -201,6 +218,9 @@ class NoConnectTime implements ConnectTime {
   }
   inherited(namespace: NetworkNamespace): Services {
     return (this.#inherited.size > 0 && this.#inherited.get(namespace.cookie())) || new Map();
+  }
+  callers(): Callers {
+    return new Map();
   }
   forgetInherited(): void {}
   wrong(): readonly WrongBalance[] {

@@ -23,11 +23,15 @@ const released = (commit: string): string =>
     encoding: 'utf8',
   }).replace('../../common/bpf.h', '../../../base/bpf.h');
 
+/** These maps came later, and have entries of the same structs. An earlier daemon ignores them, so they need no new format. */
+const addedMaps = ['callers'];
+
 /** Covers the maps and the structs of their entries, without comments and white space. */
 function digestOf(text: string): string {
   const declarations = text
     .replace(/\/\*.*?\*\//gs, '')
-    .match(/^(struct (?!map )\w+ \{.*?^\}[^;]*|struct map \w[^;]*);/gms);
+    .match(/^(struct (?!map )\w+ \{.*?^\}[^;]*|struct map \w[^;]*);/gms)
+    ?.filter((declaration) => !addedMaps.some((name) => declaration.startsWith(`struct map ${name} `)));
   return createHash('sha256').update(String(declarations).replace(/\s/g, '')).digest('hex').slice(0, 16);
 }
 
@@ -65,7 +69,10 @@ test('a change of keys or values comes with a new host format and new names', ()
 });
 
 test('all maps of 6ed207d are adopted', () => {
-  assert.deepEqual(adoptedFrom(released('6ed207d')), { adopted: mapNames, readsServices: true });
+  assert.deepEqual(adoptedFrom(released('6ed207d')), {
+    adopted: mapNames.filter((name) => !addedMaps.includes(name)),
+    readsServices: true,
+  });
 });
 
 test('services and tasks of 1eadc96 are replaced, and its open connections are kept', () => {

@@ -10,7 +10,7 @@ export const mapLayout = 2;
 /** Names have no suffix up to this layout. In layout 1, `services` has smaller values, which begin with the same field. */
 const lastPlainLayout = 2;
 
-export const mapNames = ['services', 'tasks', 'connections', 'flows', 'senders'] as const;
+export const mapNames = ['services', 'tasks', 'connections', 'flows', 'senders', 'callers'] as const;
 export type MapName = (typeof mapNames)[number];
 
 /** @returns the name of a map in connect-time.bpf.c and in the kernel: `services`, `services_3`. */

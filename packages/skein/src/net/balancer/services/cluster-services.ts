@@ -155,11 +155,12 @@ export class ClusterServices implements Disposable {
   adopt(
     kernel: BalancedNamespace,
     networkOf: (service: string) => string | undefined,
-    connectTime?: Pick<ConnectTime, 'inherited'>,
+    connectTime?: Pick<ConnectTime, 'inherited' | 'callers'>,
   ): Backends {
     if (!this.isAdopting) return new Map();
     const { services, returning, scoped } = kernel.inherited();
     const inMaps = connectTime?.inherited(kernel.namespace) ?? [];
+    const callers = connectTime?.callers(kernel.namespace);
     for (const [service, addresses] of [...inMaps, ...services]) {
       const networkId = networkOf(service);
       if (networkId === undefined) continue;
@@ -168,7 +169,7 @@ export class ClusterServices implements Disposable {
       // A peer record shows that another task has the address now.
       const hasEnded = (address: string) => this.ended.has(service, address) && !this.table.hasPeer(networkId, address);
       const running = addresses.filter((address) => !hasEnded(address));
-      this.table.adopt(networkId, service, running, { ...adoption, isResumed: this.#isResumed });
+      this.table.adopt(networkId, service, running, { ...adoption, callers, isResumed: this.#isResumed });
     }
     this.#deleteEnded();
     return new Map([...services, ...inMaps]);

@@ -34,6 +34,7 @@ export function backendOf(record: EndpointRecord): BackendRecord | undefined {
     ],
     ...(balancing && { balancing: { prefer: balancing.prefer, place: balancing.place, isSticky: balancing.sticky } }),
     isDisabled: record.serviceDisabled,
+    ...(record.showsVirtualIp && { showsVirtualIp: true }),
     ...(record.warmsUp && { warmsUp: true }),
     ...(record.openPorts.length > 0 && { openPorts: record.openPorts }),
     ...returnOf(record, 'ipv4'),

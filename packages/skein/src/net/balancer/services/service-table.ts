@@ -12,6 +12,7 @@ import { isIPv6 } from 'node:net';
 import type { TaskBalancing } from '../../discovery/types.ts';
 import { parseRangeKey, portsIn } from '../ports/port-ranges.ts';
 import type { PortProtocol, PortScope } from '../types.ts';
+import { type Callers, callersOf } from './callers.ts';
 
 /** The part of an EndpointRecord that balancing needs. */
 export interface BackendRecord {
@@ -35,6 +36,8 @@ export interface BackendRecord {
   readonly isStarting?: boolean | undefined;
   /** The task does not listen yet. It gets no new flows, unless its owner is lost and cannot say when it does. */
   readonly warmsUp?: boolean | undefined;
+  /** Servers see the task's connections as coming from its virtual IP, while its service has one replica. */
+  readonly showsVirtualIp?: boolean | undefined;
   /** TCP ports at which the task listens, if its node tells them. */
   readonly openPorts?: readonly number[] | undefined;
   /**
@@ -76,10 +79,11 @@ interface Row {
 }
 
 interface NetworkRows {
-  /** Cached results of `virtualServices`, `publishedPorts` and `steered`. Undefined after a change. */
+  /** Cached results of `virtualServices`, `publishedPorts`, `steered` and `callers`. Undefined after a change. */
   virtual: Map<ServiceKey, readonly string[]> | undefined;
   published: Map<ServiceKey, readonly string[]> | undefined;
   steered: SteeredNetwork | undefined;
+  callers: Callers | undefined;
   /** By endpoint ID. BOUNDED by the endpoints of the cluster on this network. */
   readonly rows: Map<string, Row>;
   /** Endpoint IDs of rows whose owner is lost. BOUNDED like the rows. */
@@ -113,6 +117,7 @@ interface Adoption {
   readonly isResumed?: boolean;
   /** The port is not open everywhere. */
   readonly isScoped?: boolean;
+  readonly callers?: Callers | undefined;
 }
 
 export class ServiceTable {
@@ -183,7 +188,7 @@ export class ServiceTable {
     networkId: string,
     key: ServiceKey,
     addresses: readonly string[],
-    { until, returning, isScoped, isResumed, now = until }: Adoption,
+    { until, returning, isScoped, isResumed, callers, now = until }: Adoption,
   ): void {
     const network = this.#network(networkId);
     const current = new Set([...network.rows.values()].filter(isConfirmed).map(({ record }) => record.address));
@@ -197,7 +202,15 @@ export class ServiceTable {
     for (const address of new Set(addresses)) {
       if (current.has(address)) continue;
       const answers = { returnsToEntrance: returning.has(address), masqueradedSubnets: returning.get(address) };
-      const record = { virtualIp, serviceName: '', address, ports, isDisabled: false, ...answers };
+      const record = {
+        virtualIp,
+        serviceName: '',
+        address,
+        ports,
+        isDisabled: false,
+        showsVirtualIp: callers?.get(address) === key,
+        ...answers,
+      };
       setRow(network, `adopted ${key} ${address}`, { record, lostUntil: until, doubtUntil });
     }
   }
@@ -319,6 +332,13 @@ export class ServiceTable {
     return network.steered;
   }
 
+  callers(networkId: string): Callers {
+    const network = this.#networks.get(networkId);
+    if (network === undefined) return new Map();
+    network.callers ??= callersOf([...network.rows.values()].map(({ record }) => record));
+    return network.callers;
+  }
+
   /** @returns published port → name of its service. */
   publishers(networkId: string): Map<ServiceKey, string> {
     const names = new Map<ServiceKey, string>();
@@ -371,7 +391,7 @@ export class ServiceTable {
 
   /** @returns the network for a change, which clears its cached results. */
   #network(networkId: string): NetworkRows {
-    const answers = { virtual: undefined, published: undefined, steered: undefined };
+    const answers = { virtual: undefined, published: undefined, steered: undefined, callers: undefined };
     const empty = { rows: new Map(), lost: new Set<string>(), peers: new Map(), retired: new Map(), ...answers };
     const network = this.#networks.get(networkId) ?? empty;
     this.#networks.set(networkId, network);
@@ -384,6 +404,7 @@ function invalidated(network: NetworkRows): NetworkRows {
   network.virtual = undefined;
   network.published = undefined;
   network.steered = undefined;
+  network.callers = undefined;
   return network;
 }
 

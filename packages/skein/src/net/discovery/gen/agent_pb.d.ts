@@ -147,6 +147,13 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: repeated uint32 open_ports = 1009;
    */
   openPorts: number[];
+
+  /**
+   * Skein's own: servers see the task's connections as coming from its virtual IP, while its service has one replica.
+   *
+   * @generated from field: bool shows_virtual_ip = 1010;
+   */
+  showsVirtualIp: boolean;
 };
 
 /**

@@ -72,9 +72,7 @@ export class StartingView {
     const isWaiting = serviceId !== undefined || isFailing;
     const isPeer = ({ record, finders }: Starting): boolean =>
       record.earlyNames && record.serviceId !== serviceId && (isWaiting || finders.has(containerId));
-    const peers = this.#table((task) =>
-      isPeer(task) ? { ...task.record, virtualIp: '', virtualIpv6: '' } : undefined,
-    );
+    const peers = this.#table((task) => (isPeer(task) ? peerNames(task.record) : undefined));
     const found = peers.addresses(...query);
     for (const { record, finders } of this.#records.values())
       if (found?.includes(record.endpointIp)) finders.add(containerId);
@@ -93,6 +91,10 @@ export class StartingView {
 
 /** @returns the task without the names of its service. */
 const ownNames = (record: NamedEndpoint): NamedEndpoint => ({ ...record, serviceId: '', aliases: [] });
+
+/** @returns the task with the names of its service for the address that its connections come from. */
+const peerNames = (record: StartingEndpoint): NamedEndpoint =>
+  record.isAtVirtualIp ? record : { ...record, virtualIp: '', virtualIpv6: '' };
 
 const serviceKey = (endpointId: string): string => `${endpointId} service`;
 

@@ -5,6 +5,8 @@ import type { QueryReport, Resolver } from '../types.ts';
 
 export interface StartingEndpoint extends NamedEndpoint {
   readonly earlyNames: boolean;
+  /** The virtual IP leads to the task already, and servers see its connections come from there. */
+  readonly isAtVirtualIp?: boolean | undefined;
 }
 
 /** The answers depend on these facts. A later fact replaces the one with the same kind and ID. */
