@@ -60,7 +60,8 @@ const timeouts = new WeakMap<AbortSignal, AbortSignal>();
 
 /** @returns a signal that aborts with `signal`, or after `milliseconds`. It may be polled. */
 export function withTimeout(signal: AbortSignal, milliseconds: number): AbortSignal {
-  const timeout = AbortSignal.timeout(milliseconds);
+  // Node refuses a fraction, which a measured time has.
+  const timeout = AbortSignal.timeout(Math.ceil(milliseconds));
   const combined = AbortSignal.any([signal, timeout]);
   timeouts.set(combined, timeout);
   return combined;
