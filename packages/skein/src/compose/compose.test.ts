@@ -168,6 +168,41 @@ test('default files need --compose, and include the override', async () => {
   assert.equal((await folder.load([], compose)).stack.services.web?.user, undefined);
 });
 
+test('a file overrides the services that it includes, and may extend them', async () => {
+  const files = {
+    'a.yml': web(
+      'user: a, dns: [a], environment: {A: a, B: a}, deploy: {placement: {constraints: [node.role==manager]}}',
+    ),
+    'b.yml': 'services: {web: {image: b, hostname: b, user: b}}',
+  };
+  const own = 'services: {web: {environment: {B: own}, dns: !override [own]}, twin: {extends: web}}';
+  const { container, task, stack } = await load(`include: [a.yml, a.yml, b.yml]\n${own}`, compose, files);
+  assert.deepEqual(
+    [container?.Image, container?.User, container?.Hostname, container?.Env, container?.DNSConfig?.Nameservers],
+    ['a', 'a', 'b', ['A=a', 'B=own'], ['own']],
+  );
+  assert.deepEqual(task?.Placement?.Constraints, ['node.role==manager']);
+  assert.deepEqual(stack.services.twin?.environment, { A: 'a', B: 'own' });
+});
+
+test('a restart policy may have the conditions of restart', async () => {
+  for (const [written, meant] of Object.entries({ always: 'any', 'unless-stopped': 'any', no: 'none' })) {
+    const { task } = await load(web(`deploy: {restart_policy: {condition: "${written}", max_attempts: 2}}`), compose);
+    assert.deepEqual(task?.RestartPolicy, { Condition: meant, MaxAttempts: 2 });
+  }
+});
+
+test('an IPv6 subnet counts only with enable_ipv6', async () => {
+  for (const [isOn, count] of [
+    [false, 1],
+    [true, 2],
+  ]) {
+    const network = `{enable_ipv6: ${isOn}, ipam: {config: [{subnet: 10.9.0.0/24}, {subnet: "fd09::/64"}]}}`;
+    const { stack } = await load(`${web('')}\nnetworks: {default: ${network}}`, compose);
+    assert.equal(stack.networks.default?.ipam?.config?.length, count);
+  }
+});
+
 test('faults are named', async () => {
   const fan = Object.fromEntries(
     Array.from({ length: 30 }, (_none, n) => [`${n}.yml`, n < 29 ? `include: [${n + 1}.yml, ${n + 1}.yml]` : '{}']),
@@ -177,7 +212,6 @@ test('faults are named', async () => {
     [web('extends: constructor'), /services\.web\.extends: compose\.yaml has no service constructor/],
     ['include: [compose.yaml]', /include forms a cycle/],
     ['include: [0.yml]', /more than 1000 files are included/, fan],
-    [`include: [o.yml]\n${web('')}`, /services\.web is defined differently in .*o\.yml/, { 'o.yml': web('tty: true') }],
     ['include: [o.yml]', /o\.yml: services\.web\.tty must be a boolean/, { 'o.yml': web('tty: 3') }],
     [web('depends_on: [b]', ', b: {image: b, depends_on: [web]}'), /depends_on forms a cycle: web -> b -> web/],
     [web('depends_on: [b]', ', b: {image: b, profiles: [x]}'), /web depends on b, which needs --profile x/],

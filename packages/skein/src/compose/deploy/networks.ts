@@ -51,6 +51,12 @@ async function checkExternal(target: Target, name: string): Promise<void> {
       `${declared} could not be found. You need to create a swarm-scoped network before the stack is deployed`,
     );
   const scope = network.Scope ?? '';
-  if (scope !== 'swarm')
-    throw new CommandError(`${declared} it is not in the right scope: ${JSON.stringify(scope)} instead of "swarm"`);
+  if (scope === 'swarm') return;
+  const remedy =
+    network.Driver === 'bridge'
+      ? `. Remove it, and run: docker network create -d overlay --attachable ${swarmName(name)}`
+      : '';
+  throw new CommandError(
+    `${declared} it is not in the right scope: ${JSON.stringify(scope)} instead of "swarm"${remedy}`,
+  );
 }

@@ -6,7 +6,7 @@ import { mapValues } from './values.ts';
 
 /** @throws CommandError */
 export function adaptedNetworks(reading: Reading, file: ComposeFile): ComposeFile {
-  const networks = mapValues(file.networks, (network, key) => asOverlay(reading, key, network));
+  const networks = mapValues(file.networks, (network, key) => asOverlay(reading, key, withoutUnusedIpv6(network)));
   const services = mapValues(file.services, (whole, name): ComposeService => {
     const { container_name, network_mode: mode, ...service } = whole;
     const own = Object.keys(service.networks ?? {}).length > 0 ? service.networks : undefined;
@@ -22,7 +22,7 @@ export function adaptedNetworks(reading: Reading, file: ComposeFile): ComposeFil
     // Such a service often relies on the other's VPN or firewall, so that a warning would not be enough.
     if (mode && mode !== 'bridge' && mode !== 'default')
       throw new CommandError(
-        `service ${name}: network_mode ${mode} is not supported, as each task has its own network stack: use networks, or run both programs in one container`,
+        `service ${name}: network_mode ${mode} is not supported, as each task has its own network stack. If it only calls the other on localhost, remove the key and use the other's name. For a VPN, run the project on one node with "docker compose up"`,
       );
     const names = [container_name, service.hostname].flatMap((alias) =>
       alias && alias !== name && /^[\w.-]+$/.test(alias) ? alias : [],
@@ -38,6 +38,13 @@ export function adaptedNetworks(reading: Reading, file: ComposeFile): ComposeFil
     };
   });
   return { ...file, services, networks };
+}
+
+/** Projects list an IPv6 subnet, and let a variable decide on `enable_ipv6`. A bridge then ignores the subnet. */
+function withoutUnusedIpv6(network: ComposeNetwork): ComposeNetwork {
+  if (network.enable_ipv6 || !network.ipam?.config) return network;
+  const config = network.ipam.config.filter(({ subnet }) => !subnet?.includes(':'));
+  return { ...network, ipam: { ...network.ipam, config } };
 }
 
 /** A bridge ends at its host, but the services of a stack must reach each other on any node. */

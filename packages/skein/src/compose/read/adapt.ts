@@ -31,7 +31,7 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
     if (service.pull_policy && !service.build)
       reading.warn(project, `services.${name}.pull_policy is ignored: use --resolve-image`);
     return {
-      ...withLifetime(service, awaited.has(name)),
+      ...withLifetime(withSwarmCondition(service), awaited.has(name)),
       environment: mapValues(service.environment ?? {}, (value) => value && withoutForeignTemplates(value)),
       ...(service.healthcheck?.disable && { healthcheck: { disable: true } }),
       ...(service.build && !service.image && { image: `${project}-${name}`.toLowerCase() }),
@@ -117,6 +117,15 @@ function checkDependencies({ services }: ComposeFile, name: string): void {
       throw new CommandError(
         `services.${name}.depends_on: ${other} runs only on its schedule: remove the dependency, or the label ${scheduleLabel}`,
       );
+}
+
+/** Compose also takes the values of `restart` as the condition of a restart policy. */
+const conditions = new Map(Object.entries({ always: 'any', 'unless-stopped': 'any', no: 'none' }));
+
+function withSwarmCondition(service: ComposeService): ComposeService {
+  const policy = service.deploy?.restart_policy;
+  const condition = conditions.get(policy?.condition ?? '');
+  return condition ? { ...service, deploy: { ...service.deploy, restart_policy: { ...policy, condition } } } : service;
 }
 
 /** A service whose end others wait for is a job. Other services restart by default, or a lost node would end them. */

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { ComposeFile, ComposeService } from './schema.ts';
 import { isMapping } from './values.ts';
 
@@ -94,6 +95,18 @@ export function mergeComposeFiles(base: ComposeFile, override: ComposeFile): Com
     secrets: each(fileObject),
     configs: each(fileObject),
   }) as ComposeFile;
+}
+
+const sections = ['services', 'networks', 'volumes', 'secrets', 'configs'] as const;
+
+/** Two files may include the same one, whose lists must not be doubled. */
+export function mergeIncluded(included: ComposeFile, own: ComposeFile): ComposeFile {
+  const others = sections.map((section) => {
+    const written: Readonly<Record<string, unknown>> = own[section];
+    const items = Object.entries(included[section]).filter(([name, item]) => !isDeepStrictEqual(written[name], item));
+    return [section, Object.fromEntries(items)];
+  });
+  return mergeComposeFiles(Object.fromEntries(others), own);
 }
 
 const dataKeys = ['file', 'content', 'environment'];

@@ -1,12 +1,11 @@
 /** Merges the files of a project, and follows their `include` and `extends`. */
 import { dirname, resolve } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { CommandError } from '../../base/command-error.ts';
 import { readTextFile } from '../../base/input/files.ts';
-import { asObject, type JsonObject } from '../../base/text/json.ts';
+import { asList, asObject, type JsonObject } from '../../base/text/json.ts';
 import { dropKeys } from './dropped.ts';
 import { interpolate } from './interpolate.ts';
-import { mergeComposeFiles, mergeFiles, mergeServices, without } from './merge.ts';
+import { mergeComposeFiles, mergeFiles, mergeIncluded, mergeServices, without } from './merge.ts';
 import type { Reading } from './reading.ts';
 import { resolvedFile, withBoundDevices, withExternalNames } from './resolve.ts';
 import { type ComposeFile, type ComposeService, checkFile, type Include } from './schema.ts';
@@ -17,7 +16,6 @@ import { readYaml, type YamlDocument } from './yaml.ts';
 
 /** docs/reference/stack-files.md lists these. */
 const limits = { includes: 1_000, chain: 100 } as const;
-const sections = ['services', 'networks', 'volumes', 'secrets', 'configs'] as const;
 
 export interface Source extends YamlDocument {
   /** The path as it was given, for messages. */
@@ -38,6 +36,14 @@ export function parseSource(reading: Reading, name: string, text: string): Sourc
 interface Ancestry {
   readonly chain: readonly string[];
   readonly total: { includes: number };
+}
+
+/** The file in which `extends` looks for a service. */
+interface Home {
+  readonly source: Source;
+  readonly directory: string;
+  /** The services of the files that it includes. */
+  readonly included: ComposeFile['services'];
 }
 
 export class Project {
@@ -62,7 +68,7 @@ export class Project {
     for (const source of sources) {
       const read = () => this.#file(source, source === sources[0]);
       const file = sources.length === 1 && this.#ancestry.chain.length === 0 ? read() : inFile(source.name, read);
-      const base = { ...checkFile({}), ...source.tags.reduce((rest, { path }) => without(rest, path), merged) };
+      const base = withoutTagged(merged, source);
       // `docker stack deploy` reads env files before it merges, so that they override an earlier `environment`.
       merged = this.#reading.compose ? mergeComposeFiles(base, file) : mergeFiles(base, this.complete(file));
     }
@@ -82,12 +88,16 @@ export class Project {
     return withVariables(this.#reading, { ...service, ...(build && { build }) }, this.#variables);
   }
 
+  /** As in Compose 5, the file overrides those that it includes, and each of those overrides the later ones. */
   #file(source: Source, isFirst: boolean): ComposeFile {
-    const { include = [], ...file } = this.#checked(source, source.source, this.#directory, isFirst);
+    const isWhole = isFirst && asList(source.source.include).length === 0;
+    const { include = [], ...file } = this.#checked(source, source.source, this.#directory, isWhole);
+    const included = include.reduce((all, entry) => mergeIncluded(this.#include(entry), all), checkFile({}));
+    const base = withoutTagged(included, source);
     const services = mapValues(file.services, (service, name) =>
-      this.#extended(source, this.#directory, name, service, []),
+      this.#extended({ source, directory: this.#directory, included: base.services }, name, service, []),
     );
-    return include.reduce<ComposeFile>((all, entry) => this.#include(all, entry), { ...file, services });
+    return mergeIncluded(base, { ...file, services });
   }
 
   #checked({ name }: Source, part: JsonObject, directory: string, isFirst = false): ComposeFile {
@@ -107,31 +117,34 @@ export class Project {
 
   /** @param chain the services that extend this one. */
   #extended(
-    source: Source,
-    directory: string,
+    home: Home,
     name: string,
     { extends: parent, ...service }: ComposeService,
     chain: readonly string[],
   ): ComposeService {
     if (!parent) return service;
+    const { source, directory } = home;
     const links = lengthened('extends', chain, `${name} in ${source.name}`);
-    const other = parent.file === undefined ? source : this.#read(resolve(directory, parent.file));
-    const otherDirectory = other === source ? directory : dirname(other.name);
-    const written = asObject(other.source.services);
-    if (!Object.hasOwn(written, parent.service))
-      throw new CommandError(`services.${name}.extends: ${other.name} has no service ${parent.service}`);
-    const part = { services: { [parent.service]: written[parent.service] ?? {} } };
-    const found = inFile(other.name, () => this.#checked(other, part, otherDirectory)).services[parent.service] ?? {};
+    const file = parent.file === undefined ? source : this.#read(resolve(directory, parent.file));
+    const other = file === source ? home : { source: file, directory: dirname(file.name), included: {} };
     const base = source.tags
       .filter(({ path }) => path[0] === 'services' && path[1] === name)
-      .reduce(
-        (rest, { path }) => without(rest, path.slice(2)),
-        this.#extended(other, otherDirectory, parent.service, found, links),
-      );
+      .reduce((rest, { path }) => without(rest, path.slice(2)), this.#parent(other, name, parent.service, links));
     return mergeServices(base, service);
   }
 
-  #include(file: ComposeFile, { path, env_file = [], project_directory }: Include): ComposeFile {
+  /** @returns the service `name`, which `child` extends. */
+  #parent(home: Home, child: string, name: string, chain: readonly string[]): ComposeService {
+    const { source, directory, included } = home;
+    const written = asObject(source.source.services);
+    if (!Object.hasOwn(written, name) && !Object.hasOwn(included, name))
+      throw new CommandError(`services.${child}.extends: ${source.name} has no service ${name}`);
+    const part = { services: { [name]: written[name] ?? {} } };
+    const found = inFile(source.name, () => this.#checked(source, part, directory)).services[name] ?? {};
+    return mergeServices(included[name] ?? {}, this.#extended(home, name, found, chain));
+  }
+
+  #include({ path, env_file = [], project_directory }: Include): ComposeFile {
     const absolute = (each: string) => resolve(this.#directory, each);
     const paths = path.map(absolute);
     const [first] = paths;
@@ -148,17 +161,16 @@ export class Project {
       total,
     });
     const included = project.merge(paths.map((each) => this.#read(each)));
-    for (const name of Object.keys(included.services)) this.#included.set(name, project);
-    const joined = sections.map((section) => {
-      const own: Readonly<Record<string, unknown>> = file[section];
-      for (const [name, item] of Object.entries(included[section]))
-        if (Object.hasOwn(own, name) && !isDeepStrictEqual(own[name], item))
-          throw new CommandError(`${section}.${name} is defined differently in ${first}: rename one of the two`);
-      return [section, { ...included[section], ...own }];
-    });
-    return { ...file, ...Object.fromEntries(joined) };
+    for (const name of Object.keys(included.services)) if (!this.#included.has(name)) this.#included.set(name, project);
+    return included;
   }
 }
+
+/** @returns the earlier file without the values that `!reset` and `!override` replace. */
+const withoutTagged = (earlier: ComposeFile, { tags }: Source): ComposeFile => ({
+  ...checkFile({}),
+  ...tags.reduce((rest, { path }) => without(rest, path), earlier),
+});
 
 function lengthened(key: string, chain: readonly string[], link: string): string[] {
   if (chain.includes(link)) throw new CommandError(`${key} forms a cycle: ${[...chain, link].join(' -> ')}`);
