@@ -239,6 +239,9 @@ test('every key of the specification has an effect, or is named in a message', a
     // This only matters for a missing file, as in the first project above.
     'services.a.env_file.0.required',
     'services.a.gpus.0.capabilities.0',
+    // A deployment applies these, because it knows which networks exist: compose/deploy/fixed-addresses.test.ts.
+    'services.a.networks.a.ipv4_address',
+    'services.a.networks.a.ipv6_address',
     // The specification gives it no meaning.
     'version',
   ]);

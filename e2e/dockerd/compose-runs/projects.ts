@@ -1,4 +1,6 @@
 /** Small projects with the shapes of real ones, and what their containers see. */
+import { chmodSync } from 'node:fs';
+import { join } from 'node:path';
 import { common, type Deployment, idle, once, serving } from './deployment.ts';
 
 export type Seen = Record<string, string | number>;
@@ -204,4 +206,42 @@ const outline: Project = {
   differences: { 'unchanged: new runs of migrate': 0 },
 };
 
-export const projects: Readonly<Record<string, Project>> = { links, supabase, sentry, otel: telemetry, jitsi, outline };
+/** The proxy has a fixed address, and the application answers with the address of each client. */
+const trusting = (version: number): string => `include: [proxy.yaml]
+services:
+  proxy: {environment: {VERSION: "${version}"}, networks: {default: {ipv4_address: 10.77.0.2}}}
+  app: {${common}, depends_on: [proxy], command: /app.sh, configs: [app.sh]}
+configs: {app.sh: {file: app.sh}}
+networks: {default: {ipam: {config: [{subnet: 10.77.0.0/24}, {subnet: "fd77::/64"}]}}}`;
+
+const weblate: Project = {
+  files: {
+    'proxy.yaml': `services: {proxy: {${serving('proxy')}}}`,
+    'app.sh': `#!/bin/sh
+mkdir /tmp/cgi-bin
+printf '#!/bin/sh\\necho; echo $REMOTE_ADDR' >/tmp/cgi-bin/peer; chmod +x /tmp/cgi-bin/peer
+exec httpd -f -p 0.0.0.0:80 -h /tmp`,
+  },
+  async observe(project) {
+    const seen: Seen = {};
+    chmodSync(join(project.folder.path, 'app.sh'), 0o755);
+    for (const version of [1, 2]) {
+      project.folder.write({ 'compose.yaml': trusting(version) });
+      await project.up();
+      seen[`${version}: name`] = await project.exec('app', "nslookup -type=a proxy. | sed -n 's/^Address: //p'");
+      seen[`${version}: peer`] = await project.exec('proxy', 'timeout 10 wget -qO- http://app/cgi-bin/peer');
+      seen[`${version}: fixed address`] = await project.exec('app', get('10.77.0.2'));
+    }
+    return seen;
+  },
+};
+
+export const projects: Readonly<Record<string, Project>> = {
+  weblate,
+  links,
+  supabase,
+  sentry,
+  otel: telemetry,
+  jitsi,
+  outline,
+};

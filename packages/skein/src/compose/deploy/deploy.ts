@@ -13,6 +13,7 @@ import { BuiltImages, withoutBuildSecrets } from './build.ts';
 import { withChosenBuilds } from './build-choice.ts';
 import { checkWithManager } from './check.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
+import { withFixedAddresses } from './fixed-addresses.ts';
 import { objectWarningLines } from './label-warnings.ts';
 import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
@@ -54,7 +55,8 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
   if (checksFirst) await checkWithManager(lists, withoutBuildSecrets(written), options);
   const declared = await withDeclaredWriters(planning, written, options);
-  const stack = options.compose ? await withLastingData(planning, declared, options) : declared;
+  const addressed = await withFixedAddresses(planning, declared, info.Defaults !== undefined);
+  const stack = options.compose ? await withLastingData(planning, addressed, options) : addressed;
   const prefersReleased = releaseHas(info.Defaults?.Swarm ?? '', 'released-images');
   const chosen = await withChosenBuilds(planning, stack, { ...options, prefersReleased });
   const built = await BuiltImages.build(planning, chosen, options.credentials);

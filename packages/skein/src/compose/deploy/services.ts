@@ -11,6 +11,7 @@ import { labelled, nameOf, networkNames } from '../stack-objects.ts';
 import type { BuiltImages } from './build.ts';
 import type { Credentials } from './build-sources.ts';
 import { type Change, changesOf, describe, isJob, isPaused, modeOf, ranAgain, restartsTasks } from './changes.ts';
+import { keepExecutable } from './executable-files.ts';
 import { showVirtualIp } from './peer-address.ts';
 import { postponeIpv4Labels } from './port-scopes.ts';
 import { create, failing, remove, type Target, updateService, type Writing } from './target.ts';
@@ -70,7 +71,10 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
   return await together(specs, async ({ key, spec }): Promise<PlannedService> => {
     const name = nameOf(spec);
     const existing = services.find((service) => nameOf(service) === name);
-    if (options.compose) showVirtualIp(spec, existing);
+    if (options.compose) {
+      showVirtualIp(spec, existing);
+      keepExecutable(stack, key, spec, existing);
+    }
     // Unchanged tasks keep running.
     spec.TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: forceOf(existing?.Spec) };
     const { stored, ...image } = await prepareImage(target, key, spec, existing, options);

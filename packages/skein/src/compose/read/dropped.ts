@@ -4,6 +4,7 @@ import { CommandError } from '../../base/command-error.ts';
 import { asList, asObject, type JsonObject } from '../../base/text/json.ts';
 import { portText } from './expansion.ts';
 import {
+  addressKeys,
   composeOnlyKeys,
   deprecatedOptions,
   explained,
@@ -92,7 +93,8 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject, isF
     tidy(source);
   }
   for (const place of options(['command', 'entrypoint'])) cutAtOperator(reading, name, place);
-  for (const [pattern, why] of ignoredKeys) for (const place of placesOf(source, pattern)) drop(place, why);
+  for (const [pattern, why] of [...ignoredKeys, ...(reading.compose ? [] : addressKeys)])
+    for (const place of placesOf(source, pattern)) drop(place, why);
   for (const [pattern, known] of Object.entries(knownKeys))
     for (const place of placesOf(source, `${pattern}.*`)) {
       if (place.isItem || known.includes(place.key) || place.key.startsWith('x-')) continue;

@@ -60,6 +60,13 @@ const keysOf = (above: string, keys: string, why: string): [pattern: string, why
   keys.split(' ').map((key) => [above + key, why]);
 const service = 'services.*.';
 
+/** Only `--compose` makes a virtual IP of these. */
+export const addressKeys = keysOf(
+  `${service}networks.*.`,
+  'ipv4_address ipv6_address',
+  'the swarm assigns addresses, so use the name of the service. If others need the address, as in dns, put skein.virtual-ip=ADDRESS into deploy.labels',
+);
+
 /** Keys of the Compose specification that have no effect in a swarm. */
 export const ignoredKeys: readonly (readonly [pattern: string, why: string])[] = [
   ...keysOf(service, 'attach develop', 'it is for "docker compose" on a developer\'s machine'),
@@ -84,11 +91,6 @@ export const ignoredKeys: readonly (readonly [pattern: string, why: string])[] =
   ...keysOf(service, 'volumes.*.volume.labels', 'set labels in the top-level volumes'),
   ...keysOf(service, 'gpus.*.options deploy.resources.reservations.devices.*.options', 'CDI devices have no options'),
   ...keysOf(service, 'mac_address', 'the swarm assigns addresses, so use the name of the service'),
-  ...keysOf(
-    `${service}networks.*.`,
-    'ipv4_address ipv6_address',
-    'the swarm assigns addresses, so use the name of the service. If others need the address, as in dns, put skein.virtual-ip=ADDRESS into deploy.labels',
-  ),
   ...keysOf(
     `${service}networks.*.`,
     'link_local_ips mac_address',

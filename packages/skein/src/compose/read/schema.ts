@@ -107,6 +107,8 @@ const fileReference = z.union([
 const attachment = mapping({
   aliases: texts.optional(),
   driver_opts: options.optional(),
+  ipv4_address: text.optional(),
+  ipv6_address: text.optional(),
 });
 
 const attachments = z.union([

@@ -307,6 +307,22 @@ test('a label requests a virtual IP, which may be a reserved address of the netw
   });
 });
 
+test('a service gets the address that its network reserves for it, although another service came first', async () => {
+  await using cluster = new TestCluster();
+  const spec = create(NetworkSpecSchema, {
+    annotations: { name: 'net' },
+    driverConfig: { name: 'overlay' },
+    ipam: { configs: [{ subnet: '10.9.0.0/24', reserved: { 'skein.virtual-ip.dns': '10.9.0.2' } }] },
+  });
+  const networks = [cluster.control.createNetwork(spec).id];
+  const virtualIps = ['web', 'dns'].map((name) => {
+    const { id } = cluster.control.createService(serviceSpec(name, { networks }));
+    cluster.run(500);
+    return cluster.service(id).endpoint?.virtualIps[0]?.addr;
+  });
+  assert.deepEqual(virtualIps, ['10.9.0.3/24', '10.9.0.2/24']);
+});
+
 test('a rollback to a removed network is rejected', async () => {
   await using cluster = new TestCluster();
   const net = cluster.createNetwork('net');

@@ -1,6 +1,7 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { RpcError } from '../../../base/index.ts';
 import { listItems, skeinLabels } from '../../../base/labels/index.ts';
+import { reservationFor } from '../../../base/network/reserved-names.ts';
 import {
   type Endpoint,
   type Endpoint_VirtualIP,
@@ -82,7 +83,7 @@ function virtualIps(tx: ReadTransaction, service: Service, book: () => AddressBo
   const take = (network: Network): Endpoint_VirtualIP[] => {
     const kept = had.filter(({ networkId }) => networkId === network.id);
     if (kept.length > 0) return kept;
-    const wanted = wantedVirtualIps(service.spec).filter((address) => isAddressOf(network, address));
+    const wanted = chosenOn(network, service.spec);
     const addresses = book().take(network, 'virtual IP', { wanted });
     if (!addresses && wanted.length > 0)
       throw new RpcError(
@@ -95,6 +96,14 @@ function virtualIps(tx: ReadTransaction, service: Service, book: () => AddressBo
   const networks = overlaysOf(tx, service);
   if (networks.every(({ id }) => had.some(({ networkId }) => networkId === id))) return networks.flatMap(take);
   return book().allOrNothing(() => networks.flatMap(take));
+}
+
+/** @returns the virtual IPs that the service's label requests on a network, or else those that the network reserves for it. */
+function chosenOn(network: Network, spec: ServiceSpec | undefined): string[] {
+  const requested = wantedVirtualIps(spec).filter((address) => isAddressOf(network, address));
+  if (requested.length > 0) return requested;
+  const name = reservationFor(spec?.annotations?.name ?? '');
+  return (network.ipam?.configs ?? []).flatMap(({ reserved }) => reserved[name] ?? []);
 }
 
 /** @returns whether a service's endpoint matches its spec. Its tasks can only be allocated then. */

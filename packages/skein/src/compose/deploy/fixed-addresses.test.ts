@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ProjectFolder } from '../testing.ts';
+import { type Existing, fixAddresses } from './fixed-addresses.ts';
+
+const address = '10.9.0.2';
+const reservation = { 'skein.virtual-ip.shop_dns': address };
+const subnet = '{ipam: {config: [{subnet: 10.9.0.0/24}]}}';
+const nothing: Existing = { takesReservations: true, networks: [], services: [] };
+
+async function fixed(existing: Existing, network = subnet, deploy = '{}') {
+  const service = `{image: a, deploy: ${deploy}, networks: {default: {ipv4_address: ${address}}}}`;
+  using folder = new ProjectFolder({ 'compose.yaml': `services: {dns: ${service}}\nnetworks: {default: ${network}}` });
+  const { stack } = await folder.load(['compose.yaml'], { compose: true, stack: 'shop' });
+  const warnings: string[] = [];
+  const { networks } = fixAddresses(stack, existing, (line) => warnings.push(line));
+  return {
+    reserved: networks.default?.ipam?.config?.[0]?.aux_addresses,
+    warnings: warnings.join('\n'),
+  };
+}
+
+const deployed = (AuxiliaryAddresses: Record<string, string>, virtualIp: string): Existing => ({
+  takesReservations: true,
+  networks: [{ Id: 'n', Name: 'shop_default', IPAM: { Config: [{ Subnet: '10.9.0.0/24', AuxiliaryAddresses }] } }],
+  services: [{ Spec: { Name: 'shop_dns' }, Endpoint: { VirtualIPs: [{ NetworkID: 'n', Addr: `${virtualIp}/24` }] } }],
+});
+
+test('a fixed address is reserved, and stays the virtual IP in later deployments', async () => {
+  for (const existing of [nothing, deployed(reservation, address)]) {
+    const { reserved, warnings } = await fixed(existing);
+    assert.deepEqual(reserved, reservation);
+    assert.match(warnings, /ipv4_address is the virtual IP/);
+  }
+});
+
+test('a service that cannot get its address stays as it is, and the warning says why', async () => {
+  const cases = [
+    [await fixed(deployed({}, '10.9.0.7')), /remove the stack and deploy it again/],
+    [await fixed(deployed(reservation, '10.9.0.7')), /remove the stack and deploy it again/],
+    [await fixed({ ...nothing, takesReservations: false }), /put skein\.virtual-ip=10\.9\.0\.2 into/],
+    [await fixed(nothing, '{}'), /no subnet with 10\.9\.0\.2/],
+    [await fixed(nothing, '{external: true, name: lan}'), /put skein\.virtual-ip=10\.9\.0\.2 into/],
+    [await fixed(nothing, subnet, '{endpoint_mode: dnsrr}'), /remove endpoint_mode/],
+  ] as const;
+  for (const [{ reserved, warnings }, reason] of cases) {
+    assert.equal(reserved, undefined);
+    assert.match(warnings, reason);
+  }
+});

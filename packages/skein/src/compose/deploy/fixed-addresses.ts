@@ -1,0 +1,118 @@
+/**
+ * Turns `ipv4_address` and `ipv6_address` into a service's virtual IPs, so that others find it there, as in `dns`.
+ * A new network reserves each address for its service, so that no service that starts earlier can take it.
+ */
+import type { Network, Service } from '../../base/engine-api/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
+import { reservationFor } from '../../base/network/reserved-names.ts';
+import { contains, parseAddress, parseSubnet } from '../../base/network/subnet.ts';
+import { networkName } from '../convert/objects.ts';
+import { serviceName } from '../convert/scope.ts';
+import type { Stack } from '../read/load.ts';
+import type { ComposeNetwork } from '../read/schema.ts';
+import { mapValues } from '../read/values.ts';
+import { labelled, nameOf } from '../stack-objects.ts';
+import type { Target } from './target.ts';
+
+const label = skeinLabels.virtualIp.key;
+
+/** The service and the network have their keys in the file. */
+interface FixedAddress {
+  readonly service: string;
+  readonly network: string;
+  readonly key: 'ipv4_address' | 'ipv6_address';
+  readonly address: string;
+  /** Its name among the network's auxiliary addresses. */
+  readonly reservation: string;
+}
+
+/** The swarm, with the stack's objects that exist already. */
+export interface Existing {
+  /** Managers before 0.5.0 give no service a reserved address. */
+  readonly takesReservations: boolean;
+  readonly networks: readonly Network[];
+  readonly services: readonly Service[];
+}
+
+export async function withFixedAddresses(
+  { client, reporter }: Target,
+  stack: Stack,
+  takesReservations: boolean,
+): Promise<Stack> {
+  if (addressesOf(stack).length === 0) return stack;
+  const [networks, services] = await Promise.all([
+    labelled(client, '/networks', stack.name),
+    labelled(client, '/services', stack.name),
+  ]);
+  return fixAddresses(stack, { takesReservations, networks, services }, (line) => reporter.warn(`WARNING: ${line}`));
+}
+
+export function fixAddresses(stack: Stack, existing: Existing, warn: (line: string) => void): Stack {
+  const usable = addressesOf(stack).filter((fixed) => {
+    const obstacle = obstacleInFile(stack, fixed) ?? obstacleInSwarm(stack, existing, fixed);
+    const effect = obstacle
+      ? `is ignored: ${obstacle}`
+      : 'is the virtual IP of the service. Only containers on the network reach it, so listen on all addresses, and publish a port for the host';
+    warn(`services.${fixed.service}.networks.${fixed.network}.${fixed.key} ${effect}`);
+    return obstacle === undefined;
+  });
+  const networks = mapValues(stack.networks, (network, key) =>
+    usable.filter((fixed) => fixed.network === key).reduce(withReserved, network),
+  );
+  return { ...stack, networks };
+}
+
+function addressesOf({ name, services }: Stack): FixedAddress[] {
+  return Object.entries(services).flatMap(([service, { networks = {} }]) =>
+    Object.entries(networks).flatMap(([network, attachment]) =>
+      (['ipv4_address', 'ipv6_address'] as const).flatMap((key) => {
+        const address = attachment[key];
+        return address
+          ? { service, network, key, address, reservation: reservationFor(serviceName(name, service)) }
+          : [];
+      }),
+    ),
+  );
+}
+
+function isIn(subnet: string | undefined, address: string): boolean {
+  const [range, parsed] = [parseSubnet(subnet ?? ''), parseAddress(address)];
+  return range !== undefined && parsed !== undefined && contains(range, parsed);
+}
+
+function obstacleInFile({ services, networks }: Stack, fixed: FixedAddress): string | undefined {
+  const { deploy } = services[fixed.service] ?? {};
+  const { external, driver, ipam } = networks[fixed.network] ?? {};
+  if (deploy?.labels?.[label] !== undefined) return `the label ${label} takes its place`;
+  if (deploy?.endpoint_mode?.toLowerCase() === 'dnsrr') return 'it needs a virtual IP, so remove endpoint_mode';
+  if (external?.external) return `on an external overlay network, put ${label}=${fixed.address} into deploy.labels`;
+  if (driver && driver !== 'overlay') return `each node assigns the addresses of ${driver}, so publish a port instead`;
+  if (ipam?.config?.some(({ subnet }) => isIn(subnet, fixed.address))) return undefined;
+  return `the network has no subnet with ${fixed.address}: add one to its ipam.config${fixed.key === 'ipv6_address' ? ', and set enable_ipv6' : ''}`;
+}
+
+/** A network cannot reserve an address later, and a service keeps the virtual IPs that it has. */
+function obstacleInSwarm(
+  stack: Stack,
+  { takesReservations, networks, services }: Existing,
+  fixed: FixedAddress,
+): string | undefined {
+  if (!takesReservations) return `the manager is too old, so put ${label}=${fixed.address} into deploy.labels`;
+  const name = networkName(stack.name, fixed.network, stack.networks[fixed.network]);
+  const network = networks.find((each) => nameOf(each) === name);
+  if (network === undefined) return undefined;
+  const isFixed = (text: string | null | undefined): boolean =>
+    parseAddress(text?.split('/')[0] ?? '') === parseAddress(fixed.address);
+  const reserved = (network.IPAM?.Config ?? []).map((config) => config.AuxiliaryAddresses?.[fixed.reservation]);
+  const service = services.find((each) => nameOf(each) === serviceName(stack.name, fixed.service));
+  const held = service?.Endpoint?.VirtualIPs?.filter(({ NetworkID }) => NetworkID === network.Id) ?? [];
+  if (reserved.some(isFixed) && (held.length === 0 || held.some(({ Addr }) => isFixed(Addr)))) return undefined;
+  return `network ${name} was created without it. If others need the address, as in dns, remove the stack and deploy it again`;
+}
+
+function withReserved(network: ComposeNetwork, { reservation, address }: FixedAddress): ComposeNetwork {
+  const config = network.ipam?.config?.map((each) =>
+    isIn(each.subnet, address) ? { ...each, aux_addresses: { ...each.aux_addresses, [reservation]: address } } : each,
+  );
+  return { ...network, ipam: { ...network.ipam, config } };
+}
