@@ -61,6 +61,8 @@ test('a fresh runner builds, pushes and deploys with its key', { skip: currentCo
     `StrictModes no\nPasswordAuthentication no\nSetEnv PATH=${variables.PATH}\n`,
   );
   const sshd = cluster.start('node2', login('node2', 'mount --bind keys /etc/ssh; exec /usr/sbin/sshd -D -e'));
+  // unshare ignores SIGTERM.
+  await using _sshd = { [Symbol.asyncDispose]: async () => void (await sshd.stop('SIGKILL')) };
   await eventually('sshd listens', () => sshd.stderrSoFar().includes('Server listening'));
   const [keygen, secret, grant, hostKey = '', revoke = ''] = commandsOf(keyPlace, 5);
   const asAdmin = (lines: string) => run('node1', lines, { SKEIN_HOST: 'ssh://root@node2' });
@@ -86,5 +88,4 @@ test('a fresh runner builds, pushes and deploys with its key', { skip: currentCo
   await release('second', job.replace('docker stack deploy', 'skein stack deploy --compose'));
   await asAdmin(revoke);
   await assert.rejects(release('third', job), /Permission denied/);
-  await sshd.stop();
 });
