@@ -35,7 +35,7 @@ export async function checkTeams(script: Script, directory: string, socket: stri
   const inside = (name: string, line: string) =>
     script('node2', `docker exec $(docker ps -q -f name=blog_${name}.) sh -c '${line}'`);
   const lookUp = (from: string, names: string) =>
-    inside(from, `for name in ${names}; do getent hosts $name. | cut -d" " -f1 | grep . || echo none; done`);
+    inside(from, `for name in ${names}; do nslookup -type=a $name. 2>&1 | grep "^Address: 10" || echo none; done`);
   await eventually(
     'both services have their names',
     async () => !/none/.test(await lookUp('app', 'blog_web blog_app')),
