@@ -1,5 +1,5 @@
 /** The process of a line. It passes frames between two TAP devices, late or not at all. */
-import { readSync, writeSync } from 'node:fs';
+import { readSync, writeFileSync, writeSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { NetworkNamespace, openTap, waitForInput } from '@skein/netlink';
 import { ignoring } from '../../base/index.ts';
@@ -15,8 +15,7 @@ const largestFrame = 65_535 + 18;
 
 /** Blocks the process until the file with the settings is removed. Node's event loop cannot watch a TAP device. */
 export function carryFrames(file: string, links: readonly [string, string]): void {
-  // On a busy machine, the wait for a processor would add to the delay. A container may lack the right.
-  ignoring(['ERR_SYSTEM_ERROR'], () => setPriority(constants.priority.PRIORITY_HIGHEST));
+  raisePriority();
   using namespace = NetworkNamespace.open('/proc/self/ns/net');
   const [near, far] = [openTap(namespace, links[0]), openTap(namespace, links[1])];
   const ways = [
@@ -37,4 +36,14 @@ export function carryFrames(file: string, links: readonly [string, string]): voi
       if (arrived) ignoring(['EIO'], () => writeSync(to, arrived));
     }
   }
+}
+
+/** On a busy machine, the wait for a processor would add to the delay. A container may lack the right. */
+function raisePriority(): void {
+  const nice = constants.priority.PRIORITY_HIGHEST;
+  ignoring(['ERR_SYSTEM_ERROR'], () => setPriority(nice));
+  // With autogroups, that only counts within the session, which this process has to itself (sched(7)).
+  ignoring(['ENOENT', 'EPERM', 'EACCES', 'EROFS'], () =>
+    writeFileSync('/proc/self/autogroup', String(nice), { flag: 'r+' }),
+  );
 }
