@@ -111,6 +111,7 @@ export {
   type ConnectOptions,
   connectTcpIn,
   dialTcpIn,
+  roundTripOf,
   tcpListenerIn,
   tcpServerIn,
   udpClientIn,

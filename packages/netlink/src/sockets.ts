@@ -17,6 +17,7 @@ import {
   AF_INET,
   AF_INET6,
   IPPROTO_IPV6,
+  IPPROTO_TCP,
   IPV6_V6ONLY,
   POLLOUT,
   SO_BINDTODEVICE,
@@ -179,7 +180,26 @@ export async function connectTcpIn(namespace: NetworkNamespace, options: Connect
 /** Returns a TCP socket that is connecting from the namespace, like `connect` of node:net. @param address an IP address. */
 export function dialTcpIn(namespace: NetworkNamespace, { address, port }: { address: string; port: number }): Socket {
   const fd = namespace.run(() => open(SOCK_STREAM, address));
-  return closeOnError(fd, () => new Socket({ fd, readable: true, writable: true })).connect({ host: address, port });
+  const socket = closeOnError(fd, () => new Socket({ fd, readable: true, writable: true }));
+  dialed.set(socket, fd);
+  return socket.connect({ host: address, port });
+}
+
+/** Node does not tell the descriptor of a socket. */
+const dialed = new WeakMap<Socket, number>();
+/** linux/tcp.h, and the place of tcpi_rtt in struct tcp_info. */
+const TCP_INFO = 11;
+const ROUND_TRIP_OFFSET = 68;
+
+/**
+ * Returns the round trip as the kernel has measured it, in microseconds, so a busy event loop does not change it.
+ * It is undefined unless the socket comes from `dialTcpIn`, is open, and has had an answer.
+ */
+export function roundTripOf(socket: Socket): number | undefined {
+  const fd = dialed.get(socket);
+  if (fd === undefined || socket.destroyed) return undefined;
+  const info = getSocketOption(fd, IPPROTO_TCP, TCP_INFO, ROUND_TRIP_OFFSET + 4);
+  return new Uint32Array(info.slice(ROUND_TRIP_OFFSET).buffer)[0] || undefined;
 }
 
 /** Waits for a connection attempt. @throws SystemError if it fails. */
