@@ -17,9 +17,11 @@ import {
 import type { JsonValue, QueriedNode } from './types.ts';
 
 /** Time to connect. A host that is up answers within its round-trip time, and a lost packet costs one second. */
-const connectTimeoutMs = 1_300;
+const connectTimeoutMs = 1_700;
 /** Time for the handshake with a daemon that may be busy. */
 const handshakeTimeoutMs = 2_000;
+/** A distant node gets further round trips for it, because TCP first repeats a lost packet after three. */
+const distantHandshake = { roundTrips: 4, mostMs: 3_000 } as const;
 /** Time for a node to accept a channel. */
 const channelTimeoutMs = 15_000;
 /** Nodes that try to relay a question. The first that reaches the target does it. */
@@ -166,12 +168,14 @@ function handshake(socket: TLSSocket): Promise<void> {
   return new Promise((resolve, reject) => {
     const isBusy = new SkeinError('DeadlineExceeded', 'the TLS handshake timed out');
     const giveUp = (reason: Error, milliseconds: number) => setTimeout(() => socket.destroy(reason), milliseconds);
+    const begin = performance.now();
     let timer = socket.connecting
       ? giveUp(new Error('timed out'), connectTimeoutMs)
       : giveUp(isBusy, handshakeTimeoutMs);
     socket.once('connect', () => {
       clearTimeout(timer);
-      timer = giveUp(isBusy, handshakeTimeoutMs);
+      const { roundTrips, mostMs } = distantHandshake;
+      timer = giveUp(isBusy, handshakeTimeoutMs + Math.min(roundTrips * (performance.now() - begin), mostMs));
     });
     socket.once('secureConnect', () => {
       clearTimeout(timer);
