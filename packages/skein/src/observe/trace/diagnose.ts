@@ -13,8 +13,8 @@ import { explain } from './verdict.ts';
 export const watchMs = 900;
 /** When the probe is repeated, counted from the question to the other host. */
 const repeatAfterMs = [150, 350, 600];
-/** A busy host begins to watch later. So the probe goes on at this pace until it has answered. */
-const lateRepeatMs = watchMs / 2;
+/** A busy or distant host begins to watch later. So the probe goes on until it has answered, several times in each watch. */
+const lateRepeatMs = 200;
 const repeatTimeoutMs = 20;
 /** Time for the last packets to arrive. */
 const settleMs = 100;
@@ -25,7 +25,7 @@ const maximumWatches = 3;
 const betweenWatches = ['underlay', 'bridge'];
 const maximumNeighbours = 4;
 const neighbourTimeoutMs = 1_000;
-const questionTimeoutMs = 2_500;
+const questionTimeoutMs = 4_000;
 
 export interface Failure {
   readonly source: { readonly name: string; readonly address: string };

@@ -14,8 +14,10 @@ import { here, waitsForPort } from './wording.ts';
 /** Two connections for each task, so that the round robin of the mesh reaches all. */
 const connectionsPerTask = 2;
 const [fewestConnections, mostConnections] = [4, 64];
-/** Distant hosts need up to a second. The second look is only at connections that have failed. */
-const replyTimeoutMs = { first: 1_000, second: 500 } as const;
+/** A connection crosses two lines, to the node and on to the task. Each may be long, and may lose a packet. */
+const replyWaitsMs = [250, 250, 1_300];
+/** A watch repeats them up to 15 times, and a prober has 512 marks. */
+const mostWatchedConnections = 32;
 const maximumDiagnoses = 4;
 
 /** The tasks behind a published port, as this host knows them. */
@@ -69,7 +71,7 @@ export async function traceEntrance(
   const wanted = connectionsPerTask * publication.tasks.length;
   const count = Math.min(Math.max(wanted, fewestConnections), mostConnections);
   const questions = Array.from({ length: count }, (): Question => ({ kind: 'syn', address: node.address, port }));
-  const answers = await prober.ask(questions, explains ? replyTimeoutMs.second : replyTimeoutMs.first);
+  const answers = await prober.retransmit(questions, replyWaitsMs);
   const accepted = answers.filter(({ kind }) => kind === 'accepted');
   const traced = {
     name: `${node.hostname}:${port}`,
@@ -92,7 +94,7 @@ export async function traceEntrance(
       : `${count - accepted.length} of ${count} connections get no reply`;
   if (!explains) return { ...traced, state: 'failed', problem };
   if (vacancy?.refuses) return { ...traced, state: 'failed', problem, cause: vacant };
-  const attempt = { origin, questions, isRefused: refused > 0 };
+  const attempt = { origin, questions: questions.slice(0, mostWatchedConnections), isRefused: refused > 0 };
   const cause = await untilConclusive(host.hostname, () => causeOf(host, node, publication, attempt, signal));
   return { ...traced, state: 'failed', problem: cause.waitsMs === undefined ? problem : waitsForPort, cause };
 }

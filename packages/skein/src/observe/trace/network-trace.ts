@@ -15,8 +15,8 @@ import { largestSize } from './sizes.ts';
 import type { TracedTask, TraceRequest } from './types.ts';
 import { waitsForPort } from './wording.ts';
 
-/** Probes without an answer are repeated once, because any packet may get lost. Distant hosts answer the second one, too. */
-const replyTimeoutMs = { first: 300, second: 700 } as const;
+/** Probes without an answer are repeated twice, because any packet may get lost. Distant hosts answer the last one, too. */
+const replyWaitsMs = [300, 200, 700];
 /** Failing tasks whose way is followed. The others usually fail for the same reason. */
 const maximumDiagnoses = 4;
 
@@ -138,15 +138,11 @@ async function attempt(prober: Prober, source: NetworkSource, tasks: readonly Pr
     const small: Question = asksProgram ? { kind: 'syn', address, port } : { kind: 'ack', address, port: probedPort };
     return [small, { kind: 'ack', address, port: probedPort, size }];
   });
-  const replies = await prober.ask(questions, replyTimeoutMs.first);
-  const silent = questions.filter((_, place) => replies[place]?.kind === 'none');
   using namespace = NetworkNamespace.open(source.container.networkNamespace);
-  const again = silent.map((each) =>
+  const replies = await prober.insist(questions, replyWaitsMs, (each) =>
     each.size ? { ...each, size: learnedSize(namespace, [each.address], size), usesPathMtu: true } : each,
   );
-  const second = silent.length === 0 ? [] : await prober.ask(again, replyTimeoutMs.second);
-  const replyTo = (question: Question): Reply =>
-    second[silent.indexOf(question)] ?? replies[questions.indexOf(question)] ?? noReply;
+  const replyTo = (question: Question): Reply => replies[questions.indexOf(question)] ?? noReply;
   return tasks.flatMap(({ task, mayPing }, place): Attempt[] => {
     const [small, full] = questions.slice(2 * place);
     if (small === undefined || full === undefined) return [];

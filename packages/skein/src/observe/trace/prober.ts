@@ -51,6 +51,12 @@ export interface Reply {
   readonly error?: string | undefined;
 }
 
+interface Sent {
+  readonly probe: Probe;
+  /** Errno name, if the kernel has refused the packet. */
+  readonly error: string | undefined;
+}
+
 export class Prober implements Disposable {
   readonly marks: ProbeMarks = newProbeMarks();
   readonly #opened = new DisposableStack();
@@ -73,13 +79,57 @@ export class Prober implements Disposable {
   }
 
   /** Sends all questions at once, and waits until all are answered or the time is over. */
-  async ask(questions: readonly Question[], timeoutMs: number): Promise<Reply[]> {
-    const first = this.#next;
-    this.#next += questions.length;
-    if (this.#next > maximumProbes) throw new RangeError(`a trace sends at most ${maximumProbes} probes`);
-    const errors = questions.map((question, place) => this.#send(question, first + place));
-    const isDone = (): boolean =>
-      questions.every((_, place) => errors[place] !== undefined || this.#kinds.has(first + place));
+  ask(questions: readonly Question[], timeoutMs: number): Promise<Reply[]> {
+    return this.retransmit(questions, [timeoutMs]);
+  }
+
+  /**
+   * Like `ask`, but sends the same packet again while it has no answer, as TCP does. A balancer leads it to the same task.
+   * The time of a reply counts from the first packet.
+   * @param waitsMs the time after each round.
+   */
+  async retransmit(questions: readonly Question[], waitsMs: readonly number[]): Promise<Reply[]> {
+    const sent = questions.map((question) => this.#number(question));
+    const silent = (): Sent[] => sent.filter((each) => this.#replyTo(each).kind === 'none');
+    for (const [round, waitMs] of waitsMs.entries()) {
+      if (round > 0) for (const { probe } of silent()) this.#send(probe);
+      await this.#wait(() => silent().length === 0, waitMs);
+    }
+    return sent.map((each) => this.#replyTo(each));
+  }
+
+  /**
+   * Like `ask`, but asks again with new packets, so that each reply has its own time. A late answer counts, too.
+   * @param waitsMs the time after each round.
+   * @param renew may change a question before it is repeated.
+   */
+  async insist(
+    questions: readonly Question[],
+    waitsMs: readonly number[],
+    renew: (question: Question) => Question,
+  ): Promise<Reply[]> {
+    const all = questions.map((question) => ({ question, tries: [] as Sent[] }));
+    const answerTo = ({ tries }: { tries: Sent[] }): Reply | undefined =>
+      tries.map((each) => this.#replyTo(each)).find(({ kind }) => kind !== 'none');
+    for (const [round, waitMs] of waitsMs.entries()) {
+      for (const { question, tries } of all.filter((each) => !answerTo(each)))
+        tries.push(this.#number(round === 0 ? question : renew(question)));
+      await this.#wait(() => all.every(answerTo), waitMs);
+    }
+    return all.map((each) => answerTo(each) ?? { kind: 'none', microseconds: null });
+  }
+
+  /** Sends a question with the next number. */
+  #number({ kind, address, port, size, usesPathMtu = false }: Question): Sent {
+    const index = this.#next++;
+    if (index >= maximumProbes) throw new RangeError(`a trace sends at most ${maximumProbes} probes`);
+    const sourcePort = firstSourcePort + Math.floor(Math.random() * sourcePorts);
+    const small: Probe = { index, kind, destination: address, destinationPort: port, sourcePort, usesPathMtu };
+    const probe = size === undefined ? small : { ...small, size };
+    return { probe, error: this.#send(probe) };
+  }
+
+  async #wait(isDone: () => boolean, timeoutMs: number): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       // A container that probes itself also receives the reset with which its own kernel ends an accepted probe.
@@ -88,19 +138,17 @@ export class Prober implements Disposable {
       await sleep(pollMs);
     }
     this.#measure(this.#capture.drain());
-    return questions.map((_, place): Reply => {
-      const error = errors[place];
-      if (error !== undefined) return { kind: 'unsent', microseconds: null, error };
-      return { kind: this.#kinds.get(first + place) ?? 'none', microseconds: this.#times.get(first + place) ?? null };
-    });
+  }
+
+  #replyTo({ probe: { index }, error }: Sent): Reply {
+    if (error !== undefined) return { kind: 'unsent', microseconds: null, error };
+    return { kind: this.#kinds.get(index) ?? 'none', microseconds: this.#times.get(index) ?? null };
   }
 
   /** @returns the code of the error with which the kernel refused the packet. */
-  #send({ kind, address, port, size, usesPathMtu = false }: Question, index: number): string | undefined {
-    const sourcePort = firstSourcePort + Math.floor(Math.random() * sourcePorts);
-    const probe: Probe = { index, kind, destination: address, destinationPort: port, sourcePort, usesPathMtu };
+  #send(probe: Probe): string | undefined {
     try {
-      this.#socket.send(size === undefined ? probe : { ...probe, size });
+      this.#socket.send(probe);
       return undefined;
     } catch (error) {
       if (hasCode(error, 'EPERM', 'ENETUNREACH', 'EHOSTUNREACH', 'EMSGSIZE', 'EINVAL', 'EACCES', 'ENOBUFS')) {
