@@ -3103,6 +3103,9 @@ components:
         worker:
           description: The doctor looked at this host only, because it is a worker.
           type: boolean
+        roundTrips:
+          description: Absent with a single host, and on earlier releases.
+          $ref: "#/components/schemas/RoundTrips"
         durationMs:
           type: number
         snapshots:
@@ -5387,6 +5390,9 @@ components:
         udp:
           description: Whether it answers gossip over UDP.
           type: boolean
+        roundTripUs:
+          description: Of the TCP handshake, in microseconds. Absent on earlier releases.
+          type: number
     RebalanceProgress:
       type: object
       required:
@@ -5568,6 +5574,37 @@ components:
         table:
           description: Only if a rule has chosen another table than `main`.
           type: number
+    RoundTrips:
+      description: The round trips between hosts.
+      type: object
+      required:
+        - pairs
+        - shortestMs
+        - medianMs
+        - longest
+      properties:
+        pairs:
+          description: The number of pairs of hosts that were measured.
+          type: number
+        shortestMs:
+          type: number
+        medianMs:
+          type: number
+        longest:
+          description: Up to ten pairs with their host names, the longest first.
+          type: array
+          items:
+            type: object
+            required:
+              - nodes
+              - milliseconds
+            properties:
+              nodes:
+                type: array
+                items:
+                  type: string
+              milliseconds:
+                type: number
     ScheduleFacts:
       description: The problems of a scheduled job. Times are in ISO 8601.
       type: object

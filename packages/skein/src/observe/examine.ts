@@ -32,6 +32,8 @@ const confirmation = { afterBegin: 2_000, afterEnd: 700 } as const;
 /** A further look decides about a finding that only the second one has. */
 const maximumLooks = 3;
 const answerTimeoutMs = 4_000;
+/** The question and the host's probes take about eight round trips, and each lost packet of TCP adds a second or more. */
+const factsTimeoutMs = 8_000;
 /** This host collects the same facts as the others, but may take longer before it counts as hanging. */
 const ownTimeoutMs = 30_000;
 const leaderTimeoutMs = 4_000;
@@ -241,7 +243,7 @@ export class Doctor {
     if (!answers) return { silent: { ...silent, reason: alive ? 'it runs dockerd' : 'gossip has lost it' } };
     const others = addresses.filter((each) => each !== address);
     try {
-      const limited = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
+      const limited = AbortSignal.any([signal, AbortSignal.timeout(factsTimeoutMs)]);
       const facts = (await this.#options.queries.ask(nodeId, questions.facts, others, limited)) as HostFacts;
       const relay = this.#options.queries.relayOf(nodeId);
       return { facts: { ...facts, clockOffsetMs: facts.time - Date.now(), ...(relay !== undefined && { relay }) } };

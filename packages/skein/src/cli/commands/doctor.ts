@@ -32,6 +32,11 @@ const cannotCheckExitCode = 2;
 const lineWidth = 80;
 const markWidth = 6;
 const labelWidth = 16;
+const timeWidth = 9;
+/** The text leaves out shorter round trips, which are usual within a region. */
+const farMs = 5;
+/** These are all pairs of four hosts. */
+const shownPairs = 6;
 
 export const doctor = command(
   'doctor [OPTIONS]',
@@ -79,6 +84,7 @@ const emptyFields = {
 /** Templates fail at a missing field. */
 const withAllFields = (report: DoctorReport): Value =>
   ({
+    roundTrips: { pairs: 0, shortestMs: 0, medianMs: 0, longest: [] },
     ...report,
     findings: report.findings.map((finding) => ({ ...emptyFields, ...finding })),
   }) as unknown as Value;
@@ -108,9 +114,9 @@ function diagnoseFile(flags: Flags): DoctorReport {
   return reportOn(snapshots, selectChecks(names(flags, 'only'), names(flags, 'skip')));
 }
 
-/** @returns one line if everything is healthy. */
+/** @returns one line if everything is healthy, and the hosts are close together. */
 export function reportText(report: DoctorReport): string {
-  const { findings, checks, counted, worker, durationMs } = printableData(report);
+  const { findings, checks, counted, worker, roundTrips, durationMs } = printableData(report);
   const problems = findings.filter(preventsPass);
   const advice = findings.filter((finding) => kindOf(finding)?.isAdvice);
   const notes = findings.filter((finding) => !preventsPass(finding) && !advice.includes(finding));
@@ -133,7 +139,21 @@ export function reportText(report: DoctorReport): string {
   const end = `${last.padEnd(lineWidth - seconds.length)}${seconds}`.trimEnd();
   const causes = problems.filter((each) => each.symptomOf === undefined);
   const linesOf = (each: Finding): string[] => findingLines(each, problems);
-  return `${[...causes.flatMap(linesOf), ...lines, end, ...advice.flatMap(linesOf)].join('\n')}\n`;
+  return `${[...causes.flatMap(linesOf), ...lines, end, ...roundTripLines(roundTrips), ...advice.flatMap(linesOf)].join('\n')}\n`;
+}
+
+function roundTripLines(roundTrips: DoctorReport['roundTrips']): string[] {
+  const far = roundTrips?.longest.filter(({ milliseconds }) => milliseconds >= farMs).slice(0, shownPairs) ?? [];
+  if (roundTrips === undefined || far.length === 0) return [];
+  const { pairs, shortestMs, medianMs } = roundTrips;
+  const time = (milliseconds: number): string => `${milliseconds.toFixed(milliseconds < farMs ? 1 : 0)} ms`;
+  const rows = far.map(({ nodes, milliseconds }) => ({ pair: nodes.join(' <-> '), text: time(milliseconds) }));
+  const width = Math.max(...rows.map(({ pair }) => pair.length));
+  const rest = `, the longest of ${pairs} (shortest ${time(shortestMs)}, median ${time(medianMs)})`;
+  return [
+    `Round trips between hosts${pairs > far.length ? rest : ''}:`,
+    ...rows.map(({ pair, text }) => `  ${pair.padEnd(width)}${text.padStart(timeWidth)}`),
+  ];
 }
 
 function summary({ nodes, services, tasks }: DoctorReport['counted']): string {

@@ -39,6 +39,7 @@ import { checkWebhook } from './checks/webhook.ts';
 import { checkWireguard } from './checks/wireguard.ts';
 import type { Snapshot } from './facts.ts';
 import { findingKind } from './kind.ts';
+import { roundTripsOf } from './round-trips.ts';
 import { allChecks, type CheckName, type DoctorReport, type Finding, symptomChecks } from './types.ts';
 import { isProblem, verdictOf } from './verdict.ts';
 import { View } from './view.ts';
@@ -174,6 +175,7 @@ export function reportOn(
   const findings = withSymptoms(
     diagnoseAll(snapshots, selected).sort((left, right) => order[left.severity] - order[right.severity]),
   );
+  const roundTrips = last && roundTripsOf(new View(last));
   return {
     findings,
     verdict: verdictOf(findings),
@@ -186,6 +188,7 @@ export function reportOn(
       }),
     },
     worker: cluster === undefined && last?.node.id !== '',
+    ...(roundTrips && { roundTrips }),
     durationMs,
   };
 }

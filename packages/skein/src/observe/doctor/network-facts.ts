@@ -50,6 +50,8 @@ export type ReachFacts = {
   readonly tcp: string;
   /** Whether it answers gossip over UDP. */
   readonly udp: boolean;
+  /** Of the TCP handshake, in microseconds. Absent on earlier releases. */
+  readonly roundTripUs?: number;
 };
 
 /** An overlay network on a host. */

@@ -92,6 +92,16 @@ export type FindingsUpdate = {
   readonly checkedAt: string;
 };
 
+/** The round trips between hosts. */
+export type RoundTrips = {
+  /** The number of pairs of hosts that were measured. */
+  readonly pairs: number;
+  readonly shortestMs: number;
+  readonly medianMs: number;
+  /** Up to ten pairs with their host names, the longest first. */
+  readonly longest: readonly { readonly nodes: readonly string[]; readonly milliseconds: number }[];
+};
+
 /** The result of all checks. */
 export type DoctorReport = {
   readonly findings: readonly Finding[];
@@ -101,5 +111,7 @@ export type DoctorReport = {
   readonly counted: { readonly nodes: number; readonly services?: number; readonly tasks?: number };
   /** The doctor looked at this host only, because it is a worker. */
   readonly worker: boolean;
+  /** Absent with a single host, and on earlier releases. */
+  readonly roundTrips?: RoundTrips;
   readonly durationMs: number;
 };

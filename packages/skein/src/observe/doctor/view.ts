@@ -2,6 +2,7 @@
 
 import { overlapsText } from '../../base/network/subnet.ts';
 import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from './facts.ts';
+import { isHeavyLoss, lossyHosts } from './loss.ts';
 import type { CheckName } from './types.ts';
 
 /** `web.1.x3k…` → `web.1`. */
@@ -18,9 +19,11 @@ export class View {
   readonly #names = new Map<string, string>();
   /** By name. */
   readonly #services: ReadonlyMap<string, ClusterFacts['services'][number]>;
+  readonly #lossy: ReadonlySet<string>;
 
   constructor(snapshot: Snapshot) {
     this.snapshot = snapshot;
+    this.#lossy = lossyHosts(snapshot.hosts);
     this.#services = new Map(snapshot.cluster?.services.map((service) => [service.name, service]));
     for (const { endpoints, name } of snapshot.cluster?.tasks ?? [])
       for (const { networkId, address } of endpoints) this.#containers.set(`${networkId} ${address}`, name);
@@ -94,6 +97,11 @@ export class View {
   /** @returns whether a host says that WireGuard does not reach the one with this address. */
   lacksWireguard(address: string): boolean {
     return this.hosts.some(({ wireguard = [] }) => wireguard.some((each) => each.address === address && !each.works));
+  }
+
+  /** @returns whether one of these hosts has a line that loses probes, and its tolerated loss can explain the count. */
+  isLineLoss(hostnames: readonly string[], lost: number, total: number): boolean {
+    return hostnames.some((name) => this.#lossy.has(name)) && !isHeavyLoss(lost, total);
   }
 
   /** The port of the tunnels, as `UDP 4789`. */

@@ -9,10 +9,10 @@ import { routeTowards } from '../../net/links/index.ts';
 const discardPort = 9;
 /** These are above net.ipv4.ip_local_port_range. */
 const sourcePorts = { usual: 61_009, first: 61_010, end: 65_000 } as const;
-/** A probe is repeated until it is answered. */
-const repeated = { rounds: 3, roundMs: 250 } as const;
-/** Each probe is sent once, and has as much time. */
-const once = { rounds: 1, roundMs: 750 } as const;
+/** A probe is repeated until it is answered. A host on another continent has time to answer three of them. */
+const repeated = { rounds: 4, roundMs: 250 } as const;
+/** Probes that are sent once leave in batches, which fit into a link's queue. The wait ends when the answers have stopped. */
+const once = { batch: 50, firstAnswerMs: 1_000, nextAnswerMs: 250 } as const;
 const pollMs = 3;
 /** One set of marks tells so many probes apart. Larger numbers of probes need several sockets. */
 const probesPerSocket = 512;
@@ -39,15 +39,28 @@ export function learnedSize(namespace: NetworkNamespace, destinations: readonly 
   return Math.min(size, ...destinations.map((address) => routeTowards(route, address)?.mtu || size));
 }
 
-/** @returns how many of `count` small probes get no answer. */
+/** @param count at most 512. @returns how many small probes get no answer. */
 export async function countLost(
   namespace: NetworkNamespace,
   source: string,
   destination: string,
   count: number,
 ): Promise<number> {
-  const groups = Array<ProbedGroup>(count).fill({ destinations: [destination], size: 0 });
-  return (await probe(namespace, source, groups, once)).filter((isAnswered) => !isAnswered).length;
+  using socket = ProbeSocket.open(namespace, source, newProbeMarks());
+  const answered = new Set<number>();
+  for (let index = 0; index < count; index++) {
+    if (index > 0 && index % once.batch === 0) await sleep(pollMs);
+    send(socket, { index, destination, size: 0 });
+  }
+  let end = performance.now() + once.firstAnswerMs;
+  do {
+    await sleep(pollMs);
+    for (const { index } of socket.replies()) {
+      answered.add(index);
+      end = performance.now() + once.nextAnswerMs;
+    }
+  } while (answered.size < count && performance.now() < end);
+  return count - answered.size;
 }
 
 /** @returns for each group whether one of its addresses has answered. */
@@ -75,7 +88,7 @@ export async function replies(
       const socket = sockets[Math.floor(index / probesPerSocket)];
       if (answered[group] === 'none') send(socket, { index: index % probesPerSocket, ...packet });
     }
-    for (let waited = 0; waited < roundMs && answered.includes('none'); waited += pollMs) {
+    for (const end = performance.now() + roundMs; performance.now() < end && answered.includes('none'); ) {
       await sleep(pollMs);
       for (const [number, socket] of sockets.entries()) {
         for (const { index, kind } of socket.replies()) {

@@ -15,6 +15,7 @@ import { decodePeer, peerTable, usesEsp } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver, OverlayNetwork } from '../../net/overlay/types.ts';
 import { type ContainerReport, ingressSandboxId } from '../../net/sandbox/index.ts';
 import type { NodeFacts, TunnelFacts } from '../doctor/facts.ts';
+import { losesSome } from '../doctor/loss.ts';
 import { ping } from './ping.ts';
 import { countLost, learnedSize, probe } from './probes.ts';
 
@@ -26,6 +27,8 @@ const maximumPings = 8;
 const smallerSizes = [1400, 1350, 1300, 1200, 1000, 576];
 /** Probes that measure loss: for each host, and for all together unless that leaves too few for each. */
 const burstSizes = { most: 100, least: 25, total: 1_000 } as const;
+/** So few probes cannot tell a long line from a faulty one. The hosts that have lost most of them get further bursts. */
+const closerLook = { hosts: 4, bursts: 2, size: 500 } as const;
 
 interface Source {
   readonly path: TunnelFacts['path'];
@@ -37,6 +40,12 @@ interface Host {
   /** Address of its VTEP. */
   readonly address: string;
   readonly targets: readonly string[];
+}
+
+interface Probed {
+  readonly facts: TunnelFacts;
+  /** The address that has answered the burst. */
+  readonly target?: string;
 }
 
 export interface TunnelSources {
@@ -147,8 +156,8 @@ async function probeHosts(
   const answered = await probe(namespace, address, groups);
   const pinged = others.filter((_, index) => !answered[2 * index]).slice(0, maximumPings);
   const sent = Math.max(burstSizes.least, Math.min(burstSizes.most, Math.floor(burstSizes.total / others.length)));
-  return Promise.all(
-    others.map(async ({ address: host, targets }, index): Promise<TunnelFacts> => {
+  const tunnels = await Promise.all(
+    others.map(async ({ address: host, targets }, index): Promise<Probed> => {
       const [arrives = false, fitsMtu = false] = answered.slice(2 * index, 2 * index + 2);
       const size = fitsMtu ? mtu : learnedSize(namespace, targets, mtu);
       const [fits] =
@@ -167,25 +176,42 @@ async function probeHosts(
       };
       const [target] = targets;
       if (target !== undefined && path === 'kernel' && pinged.some((each) => each.address === host))
-        return { ...facts, answersPing: (await ping(namespace, target, [0])).answered[0] === true };
-      const lost = path === 'kernel' && fits ? await lossOf(namespace, address, targets, sent) : undefined;
-      return lost === undefined ? facts : { ...facts, burst: { sent, lost } };
+        return { facts: { ...facts, answersPing: (await ping(namespace, target, [0])).answered[0] === true } };
+      const loss = path === 'kernel' && fits ? await lossOf(namespace, address, targets, sent) : undefined;
+      return loss === undefined ? { facts } : { facts: { ...facts, burst: loss.burst }, target: loss.target };
     }),
+  );
+  const lossiest = tunnels
+    .filter(({ facts }) => losesSome(facts.burst))
+    .sort((left, right) => (right.facts.burst?.lost ?? 0) - (left.facts.burst?.lost ?? 0))
+    .slice(0, closerLook.hosts);
+  return Promise.all(
+    tunnels.map((each) => (lossiest.includes(each) ? lookCloser(namespace, address, each) : each.facts)),
   );
 }
 
 /** @returns how many probes get lost on the way to the first target that exists; undefined if none does. */
-async function lossOf(
-  namespace: NetworkNamespace,
-  source: string,
-  targets: readonly string[],
-  count: number,
-): Promise<number | undefined> {
+async function lossOf(namespace: NetworkNamespace, source: string, targets: readonly string[], sent: number) {
   for (const target of targets) {
-    const lost = await countLost(namespace, source, target, count);
-    if (lost < count) return lost;
+    const lost = await countLost(namespace, source, target, sent);
+    if (lost < sent) return { target, burst: { sent, lost } };
   }
   return undefined;
+}
+
+async function lookCloser(
+  namespace: NetworkNamespace,
+  source: string,
+  { facts, target }: Probed,
+): Promise<TunnelFacts> {
+  if (target === undefined || facts.burst === undefined) return facts;
+  const { bursts, size } = closerLook;
+  const counts = await Promise.all(Array.from({ length: bursts }, () => countLost(namespace, source, target, size)));
+  // Without any answer, the target has probably ended meanwhile.
+  const burst = counts
+    .filter((lost) => lost < size)
+    .reduce((sum, lost) => ({ sent: sum.sent + size, lost: sum.lost + lost }), facts.burst);
+  return { ...facts, burst };
 }
 
 async function largestSize(

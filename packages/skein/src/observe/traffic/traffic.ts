@@ -14,6 +14,8 @@ import type { Denial, FlowOptions, FlowsReport } from './types.ts';
 
 const question = 'flows';
 const answerTimeoutMs = 4_000;
+/** The doctor waits as long for the facts of a host. A distant one may need that after a lost packet. */
+const troubleTimeoutMs = 8_000;
 /** Interval between two reports for a follower. */
 const followMs = 2_000;
 /** The doctor's windows. They consist of whole readings, so the short one covers up to `longestRecentMs`. */
@@ -64,7 +66,7 @@ export class Traffic {
 
   /** @returns the traffic that may not be healthy, and the nodes that should have counted but could not. */
   async trouble(signal: AbortSignal): Promise<{ traffic: TrafficFacts[]; uncounted: FlowsReport['missing'] }> {
-    const ask = (seconds: number): Promise<Answers> => this.#ask(() => ({ seconds }), signal);
+    const ask = (seconds: number): Promise<Answers> => this.#ask(() => ({ seconds }), signal, troubleTimeoutMs);
     const [minute, recent] = await Promise.all([ask(troubleSeconds.minute), ask(troubleSeconds.recent)]);
     const waysOf = ({ windows }: Answers) => this.#named([...windows.values()].flatMap(({ ways }) => ways));
     const isComplete =
@@ -98,7 +100,11 @@ export class Traffic {
     return { ...window, ...(denials.length > 0 && { denials }) };
   }
 
-  async #ask(request: (nodeId: string) => WindowRequest, signal: AbortSignal): Promise<Answers> {
+  async #ask(
+    request: (nodeId: string) => WindowRequest,
+    signal: AbortSignal,
+    timeoutMs = answerTimeoutMs,
+  ): Promise<Answers> {
     const { queries, node } = this.#options;
     const { id, hostname, manager } = node();
     const others = queries.nodes().filter(({ nodeId }) => nodeId !== id);
@@ -121,7 +127,7 @@ export class Traffic {
       ...(manager ? others : []).map((other) => {
         const ask = async (): Promise<Window> => {
           refuseSilent(other);
-          const limited = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
+          const limited = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
           return (await queries.ask(other.nodeId, question, request(other.nodeId), limited)) as unknown as Window;
         };
         return askOne(other.nodeId, other.hostname || other.address, ask, other.alive && other.answers);

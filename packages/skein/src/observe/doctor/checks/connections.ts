@@ -20,7 +20,8 @@ export function checkConnections(view: View): Finding[] {
     const isJudged = (client: Parameters<typeof clientOf>[0]): boolean => !view.skipsTraffic(clientOf(client));
     return [
       ...failed
-        .filter((each) => isJudged(each) && !each.isDenied && isFailing(each) && !isOver(view, each))
+        .filter((each) => isJudged(each) && !each.isDenied && !isOver(view, each))
+        .filter((each) => isFailing(withoutLineLoss(view, host, each)))
         .map((each) => failing(view, host, each)),
       ...unrouted.filter(isJudged).map((each) => withoutRoute(host, each)),
       ...checkLoopback(view, host),
@@ -32,6 +33,12 @@ export function checkConnections(view: View): Finding[] {
     (same) => same.find(({ tested }) => tested?.length) ?? same.slice(0, 1),
   );
   return [...Map.groupBy(distinct, ({ severity }) => severity).values()].flatMap((same) => same.slice(0, mostFindings));
+}
+
+/** A connection whose first packet is lost counts as unanswered, although it opens a second later. */
+function withoutLineLoss(view: View, { node }: HostFacts, failed: FailedConnections): FailedConnections {
+  const isExplained = view.isLineLoss([node.hostname], failed.unanswered, failuresOf(failed) + failed.connected);
+  return isExplained ? { ...failed, unanswered: 0 } : failed;
 }
 
 /** The client has not tried again, but the experiment has. */

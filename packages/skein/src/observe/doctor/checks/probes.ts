@@ -1,25 +1,44 @@
 /** Probes that get lost. They find failures that no counter sees, and those of an idle cluster. */
 import type { TunnelFacts } from '../facts.ts';
 import { findingKind } from '../kind.ts';
+import { isHeavyLoss, losesSome } from '../loss.ts';
 import type { Finding } from '../types.ts';
-import { between, type View } from '../view.ts';
+import { between, plural, type View } from '../view.ts';
 import { type Pair, pairs } from './tunnel.ts';
 import { waitNote, waitOf } from './waits.ts';
 
-/** Share of lost probes, and the number below which a share says little. */
-const limits = { share: 0.02, lost: 2 } as const;
 const percent = 100;
 
-const isLossy = ({ burst }: TunnelFacts): boolean =>
-  burst !== undefined && burst.lost >= limits.lost && burst.lost > burst.sent * limits.share;
+const isLossy = ({ burst }: TunnelFacts): boolean => burst !== undefined && isHeavyLoss(burst.lost, burst.sent);
 
-export const checkLoss = (view: View): Finding[] => pairs(view, isLossy).map((pair) => probesLost(view, pair));
+export function checkLoss(view: View): Finding[] {
+  const heavy = pairs(view, isLossy);
+  if (heavy.length > 0) return heavy.map((pair) => probesLost(view, pair));
+  const names = pairs(view, ({ burst }) => losesSome(burst)).map(({ host, tunnel }) =>
+    between(host.node.hostname, view.host(tunnel.address)),
+  );
+  return names.length === 0 ? [] : [someLost(names.sort())];
+}
+
+const someLost = findingKind(
+  {
+    name: 'tunnel-loses-some',
+    check: 'traffic',
+    reports: 'over 2 % of the probes between two hosts are lost, which a long line may do (a note)',
+  },
+  ([first, ...others]: readonly string[]) => ({
+    severity: 'note',
+    subject: `a few packets get lost for ${first}${others.length > 0 ? ` and ${plural(others.length, 'other pair')}` : ''}`,
+    seen: 'over 2 % of the probes got no answer',
+    remedy: 'if the hosts are in one data centre, look for errors on their links: ip -s link',
+  }),
+);
 
 const probesLost = findingKind(
   {
     name: 'tunnel-loses-packets',
     check: 'traffic',
-    reports: 'over 2 % of the probes between two hosts are lost',
+    reports: 'clearly over 4 % of the probes between two hosts are lost, such as 66 of 1,000',
     explains: ['traffic'],
   },
   (view: View, { host: { node }, tunnel: { address, burst = { sent: 1, lost: 0 } } }: Pair) => {

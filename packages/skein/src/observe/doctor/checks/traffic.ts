@@ -23,7 +23,10 @@ export function checkTraffic(view: View): Finding[] {
     // These went from the mesh to a task that ended before its name was read.
     .filter(({ client, server }) => client !== 'outside' || server !== 'outside')
     .filter((flow) => !isDenied(view, flow) && !isPast(view, flow))
-    .flatMap((flow) => failing(view, unexplained(view, flow)) ?? lossy(view, flow) ?? waiting(view, flow) ?? []);
+    .flatMap(
+      (flow) =>
+        failing(view, withoutLineLoss(view, unexplained(view, flow))) ?? lossy(view, flow) ?? waiting(view, flow) ?? [],
+    );
   // One finding for each pair is enough. The service comes before its tasks.
   const distinct = [...Map.groupBy(findings, ({ flow }) => `${flow?.client} ${flow?.server}`).values()].flatMap(
     (same) => same.find(({ severity }) => severity === 'fail') ?? same.find(isProblem) ?? same.slice(0, 1),
@@ -77,6 +80,15 @@ function unexplained(view: View, flow: TrafficFacts): TrafficFacts {
       own.some(({ portless }) => portless === 0) && { refusals: 0, unanswered: 0, otherErrors: 0 }),
   };
   return { ...flow, ...known, ...(flow.recent && { recent: { ...flow.recent, ...known } }) };
+}
+
+/** A connection whose first packet is lost counts as unanswered, although it opens a second later. */
+function withoutLineLoss(view: View, flow: TrafficFacts): TrafficFacts {
+  if (flow.unanswered === 0) return flow;
+  const { nodes = [] } = partsOf(view, flow).about;
+  const judged = <T extends Counts>(counts: T): T =>
+    view.isLineLoss(nodes, counts.unanswered, counts.attempts) ? { ...counts, unanswered: 0 } : counts;
+  return { ...judged(flow), ...(flow.recent && { recent: judged(flow.recent) }) };
 }
 
 /** @returns the counts that show that connections fail now. Failures that have ended do not count. */
@@ -170,6 +182,8 @@ function isStarting(view: View, { server, task }: TrafficFacts, counts: Counts):
 function lossy(view: View, flow: TrafficFacts): Finding | undefined {
   const { client, addresses = [], retransmits, retransmitShare, recent = flow } = flow;
   if (retransmits < limits.retransmits || retransmitShare <= limits.retransmitted || recent.retransmits === 0)
+    return undefined;
+  if (view.isLineLoss(partsOf(view, flow).about.nodes ?? [], retransmits, retransmits / retransmitShare))
     return undefined;
   // Connections that hang have a finding of their own, with an experiment.
   const stalled = view.hosts.flatMap(({ connections }) => connections?.stalled ?? []);
