@@ -48,16 +48,19 @@ export async function countLost(
 ): Promise<number> {
   using socket = ProbeSocket.open(namespace, source, newProbeMarks());
   const answered = new Set<number>();
+  const begin = performance.now();
   for (let index = 0; index < count; index++) {
     if (index > 0 && index % once.batch === 0) await sleep(pollMs);
     send(socket, { index, destination, size: 0 });
   }
+  // A busy host pauses between batches, and so do their answers.
+  const sendingMs = performance.now() - begin;
   let end = performance.now() + once.firstAnswerMs;
   do {
     await sleep(pollMs);
     for (const { index } of socket.replies()) {
       answered.add(index);
-      end = performance.now() + once.nextAnswerMs;
+      end = performance.now() + sendingMs + once.nextAnswerMs;
     }
   } while (answered.size < count && performance.now() < end);
   return count - answered.size;
