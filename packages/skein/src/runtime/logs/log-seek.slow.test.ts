@@ -46,7 +46,10 @@ function writeLog(path: string, shape: Shape) {
   for (let [index, total, size] = [0, 0, 0]; total < logBytes; index++) {
     const jumpMs = jumpAt !== null && total > (logBytes * jumpAt) / 100 ? 12_000 * stepMs : 0;
     const ms = beginMs + index * stepMs - (delaysMs[index % delaysMs.length] ?? 0) - jumpMs;
-    const text = `${index} "time":"2000-01-01T00:00:00Z"}`.padEnd(lengths[index % lengths.length] ?? 0, 'sixteen bytes: é');
+    const text = `${index} "time":"2000-01-01T00:00:00Z"}`.padEnd(
+      lengths[index % lengths.length] ?? 0,
+      'sixteen bytes: é',
+    );
     const damage = index % damageEvery === 7 && `${damaged[lines.length % damaged.length]}\n`;
     const line = damage || encodeEntry(entryAt(ms, text));
     if (size > shape.fileBytes) {

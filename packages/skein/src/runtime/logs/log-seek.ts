@@ -42,7 +42,9 @@ async function sampleAt(file: FileHandle, from: number, isCompressed = false): P
 
 /** A damaged archive gives no sample. So the reader unpacks it, and reports the error. */
 const unpackHead = (data: Buffer): Promise<Buffer> =>
-  promisify(gunzip)(data, { finishFlush: constants.Z_SYNC_FLUSH, maxOutputLength: 4 * partBytes }).catch(() => Buffer.alloc(0));
+  promisify(gunzip)(data, { finishFlush: constants.Z_SYNC_FLUSH, maxOutputLength: 4 * partBytes }).catch(() =>
+    Buffer.alloc(0),
+  );
 
 /** @returns the time of a file's first line. */
 export const firstTime = async ({ file, isCompressed }: { file: FileHandle; isCompressed: boolean }) =>
