@@ -80,17 +80,17 @@ const onTheOthers = (change: Change) => (swarm: DeployingSwarm) =>
   );
 
 const file = bind('/gateway.conf');
+const lastingFile = bind('/gateway.conf', { readOnly: true, createMountpoint: false });
 const stacks: Record<string, { specs: () => ServiceSpec[]; prepare?: (swarm: DeployingSwarm) => unknown }> = {
   'a file': { specs: () => [shared('a', ['x']), shared('b', ['x'], file)] },
   'a read-only file': {
     specs: () => [shared('a', ['x']), shared('b', ['x'], bind('/gateway.conf', { readOnly: true }))],
   },
   'a file that no node would create': {
-    specs: () => [
-      shared('a', ['x']),
-      shared('b', ['x'], bind('/gateway.conf', { readOnly: true, createMountpoint: false })),
-    ],
+    specs: () => [shared('a', ['x']), shared('b', ['x'], lastingFile)],
   },
+  'a file and a volume of one service': { specs: () => [shared('a', ['x'], lastingFile)] },
+  'a file of a job without volumes': { specs: () => [shared('a', [], asJob, lastingFile)] },
   'a chain through a volume and a directory': {
     specs: () => [shared('a', ['x']), shared('b', ['x'], bind('/logs')), shared('c', [], bind('/logs'), file)],
   },

@@ -1,6 +1,5 @@
 /** Tells the user which services will not fail over, why, and how to change that. */
 import type { VolumeCheck } from '../../../base/engine-api/index.ts';
-import { isSystemPath } from '../../../base/host/system-path.ts';
 import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
 import { Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import { cacheLabel, volumesLabel } from '../../spec/index.ts';
@@ -9,7 +8,7 @@ import { failoverLabel } from '../failover.ts';
 import { satisfiesPlacement } from '../tasks.ts';
 import { describeVolume, isPath } from '../volumes/claims.ts';
 import { copiesOf, type Inventories } from '../volumes/copies.ts';
-import { dataOf, mountsOf, policyOf, type SlotSpec, serviceName, shares, sourceOf } from '../volumes/data.ts';
+import { bindsOf, dataOf, mountsOf, policyOf, type SlotSpec, serviceName, shares, sourceOf } from '../volumes/data.ts';
 import { sharedWith } from '../volumes/homes.ts';
 import { isOnSharedStorage } from './sharing.ts';
 
@@ -47,11 +46,6 @@ const waitingSlot = (tx: ReadTransaction, service: Service | undefined): SlotSpe
   service && couldFailOver(tx, service) && policyOf(tx, service) !== 'follow'
     ? { service, slot: 1n, spec: service.spec?.task }
     : undefined;
-
-const bindsOf = (slot: SlotSpec): string[] =>
-  mountsOf(slot.spec)
-    .filter(({ type, source }) => type === Mount_Type.BIND && !isSystemPath(source))
-    .flatMap((mount) => sourceOf(mount, slot) ?? []);
 
 function tiesOfSlot(tx: ReadTransaction, slot: SlotSpec, inventories: Inventories): Tie[] {
   const mounted = mountsOf(slot.spec).map((mount) => sourceOf(mount, slot));

@@ -116,6 +116,12 @@ export function userOf(
   return slot && dataOf(tx, slot).some(({ volume }) => volume === claim.volume) ? slot : undefined;
 }
 
+/** @returns the paths that the slot mounts, except those that belong to each host's system. */
+export const bindsOf = (slot: SlotSpec): string[] =>
+  mountsOf(slot.spec)
+    .filter(({ type, source }) => type === Mount_Type.BIND && !isSystemPath(source))
+    .flatMap((mount) => sourceOf(mount, slot) ?? []);
+
 /** @returns the directories of the host that a node would create for a sharing slot, if it lacked them. */
 export const createdPaths = (slot: SlotSpec): string[] =>
   mountsOf(slot.spec)

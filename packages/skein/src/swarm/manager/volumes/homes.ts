@@ -7,7 +7,7 @@ import { isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
 import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
-import { createdPaths, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
+import { bindsOf, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
 import { isSlot, nodesOfFormerName, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
@@ -29,7 +29,9 @@ export function volumesOf(tx: ReadTransaction, slot: SlotSpec): string[] {
   const own = dataOf(tx, slot).map(({ volume }) => volume);
   const claims = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot);
   const hasNode = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
-  return hasNode ? own : [...new Set([...own, ...sharedWith(slot), ...createdPaths(slot)])];
+  // A project's files are often on one node only. Elsewhere the task would fail, and its new volumes would keep it there.
+  const paths = shares(slot.service) ? bindsOf(slot) : [];
+  return hasNode ? own : [...new Set([...own, ...sharedWith(slot), ...paths])];
 }
 
 export const sharedWith = ({ service }: SlotSpec): string[] =>
