@@ -101,6 +101,13 @@ export const ssh = part('a daemon through ssh', async ({ cluster, context, alone
     for (const line of commandsOf('docs/guides/client.md#the-command-on-another-machine', 3))
       await promisify(execFile)(skeinBinary, line.replace('ssh://ann@manager1', address).split(' ').slice(1), options);
     assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'shop_web\n');
+    // These send requests together.
+    const deploy = ['stack', 'deploy', '--detach=false', '--resolve-image=never', '-c', file('compose.yaml'), 'shop'];
+    for (const words of [deploy, ['stack', 'ps', 'shop'], ['service', 'logs', 'shop_web'], ['stack', 'rm', 'shop']]) {
+      const before = logins.total;
+      const { code, err } = await skein(words);
+      assert.deepEqual([code, logins.total - before], [0, 1], `${words.join(' ')}: ${err}`);
+    }
     cluster.must('node1', 'docker swarm leave --force');
     await promisify(execFile)(skeinBinary, ['context', 'use', 'default'], options);
   });
