@@ -239,7 +239,10 @@ test('tools and roles', async (t) => {
       log,
       /"who":"ci","role":"deploy","what":"POST \/secrets\/create","object":"shop_key","result":201,"msg":"audit"/,
     );
-    assert.match(log, /"who":"monitor","role":"read","what":"POST \/containers\/\w+\/exec","result":403/);
+    assert.match(
+      log,
+      /"who":"monitor","role":"read","what":"POST \/containers\/\w+\/exec","object":"bank_db[^"]+","result":403/,
+    );
     assert.doesNotMatch(log.match(/.*"audit".*/g)?.join() ?? '', new RegExp(`${mark}|${btoa('plain')}`));
   });
 
