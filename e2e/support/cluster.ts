@@ -2,7 +2,7 @@
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import {
   type Line,
@@ -243,7 +243,9 @@ export class Cluster implements AsyncDisposable {
 
   /** Puts a host behind a line with delay and loss, as `skein lab line` does. `undefined` removes the line. */
   setLine(host: string, line: Partial<Line> | undefined): Promise<void> {
-    return line ? setLine(this.lab, host, line) : removeLine(this.lab, host);
+    // The lab's own command may be an earlier release, which has no lines.
+    const lab = new Lab({ name: basename(this.lab.paths.run), skein: [skeinBinary] });
+    return line ? setLine(lab, host, line) : removeLine(lab, host);
   }
 
   /** Leaves out checks of `skein doctor` at the end, because they find what the test did on purpose. None = all. */
