@@ -90,14 +90,14 @@ export const areas: Readonly<Record<string, Area>> = {
       api/leader.ts api/routes/swarm.ts api/routes/nodes.ts cli/commands/swarm/ cli/commands/node`),
     tests:
       words(`core/swarm core/laptop dockerd/interop- dockerd/migrate-files faults/backups-guide faults/busy faults/database
-      faults/five-managers faults/managers faults/nemesis faults/real-stack faults/restart-together faults/state
+      faults/distance faults/five-managers faults/managers faults/nemesis faults/real-stack faults/restart-together faults/state
       failures/managers upgrade/defaults upgrade/from- vm/cluster. vm/power-install`),
   },
   gossip: {
     sources: ['packages/gossip/', ...skein('net/cluster/')],
     tests:
       words(`core/balancing core/hosts dockerd/interop- dockerd/data-path faults/by-name faults/data-path faults/dead-daemon
-      faults/five-managers faults/keeper faults/nemesis. faults/restart-together failures/healthy upgrade/from- upgrade/packages
+      faults/distance faults/five-managers faults/keeper faults/nemesis. faults/restart-together failures/healthy upgrade/from- upgrade/packages
       vm/nat`),
   },
   networks: {
@@ -130,12 +130,12 @@ export const areas: Readonly<Record<string, Area>> = {
   alarms: {
     sources: skein(`observe/alarms/ observe/background.ts swarm/manager/timeline/ api/routes/timeline.ts api/who.ts
       cli/commands/timeline.ts cli/commands/swarm/webhook.ts`),
-    tests: words('faults/alarms'),
+    tests: words('faults/alarms faults/distance'),
   },
   doctor: {
     sources: skein('observe/ lab/faults/ api/routes/diagnosis.ts cli/commands/doctor.ts'),
     tests:
-      words(`core/hosts core/plugins faults/alarms faults/failures/ faults/reports/ faults/symptoms dockerd/interop-dockerd
+      words(`core/hosts core/plugins faults/alarms faults/distance faults/failures/ faults/reports/ faults/symptoms dockerd/interop-dockerd
       upgrade/from- upgrade/neighbours vm/failures vm/nat`),
   },
   traffic: {
@@ -143,7 +143,7 @@ export const areas: Readonly<Record<string, Area>> = {
       api/routes/traffic.ts cli/commands/forward/ cli/commands/capture.ts cli/commands/flows.ts cli/commands/policy.ts
       cli/commands/trace.ts`),
     tests: words(`core/hosts core/reach dockerd/trace dockerd/interop-dockerd faults/backups-guide faults/real-stack
-      failures/connections upgrade/neighbours vm/daemons vm/encryption vm/tutorial`),
+      faults/distance failures/connections upgrade/neighbours vm/daemons vm/encryption vm/tutorial`),
   },
   api: {
     sources: skein('api/'),
