@@ -32,7 +32,8 @@ export function killedStopOf(service: Service, tasks: readonly Task[], now: numb
   if (last?.status?.container?.exitCode !== killedExitCode || now - endOf(last) > reportedMs) return undefined;
   const settings = stopSettingsOf(service.spec?.task);
   if (!settings || !isDeepStrictEqual(settings, stopSettingsOf(last.spec))) return undefined;
-  return settings.graceSeconds < leastGraceSeconds ? undefined : { graceSeconds: settings.graceSeconds };
+  const isMeant = settings.graceSeconds < leastGraceSeconds || /^((SIG)?KILL|9)$/i.test(settings.stopSignal);
+  return isMeant ? undefined : { graceSeconds: settings.graceSeconds };
 }
 
 /**
