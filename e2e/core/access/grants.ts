@@ -13,7 +13,18 @@ export async function checkGrants(cluster: Cluster): Promise<void> {
     assert.match(output, /^0 /);
     return output;
   };
-  await must('grant --role deploy --stack shop gone gone.pub', 'node2');
+  await cluster.mustAsync(
+    'node1',
+    'docker service create -d --no-resolve-image --name shop_user --replicas 0 --label com.docker.stack.namespace=shop --network front ubuntu',
+  );
+  assert.match(
+    await must('grant --role deploy --stack shop --network front,fornt --egress none gone gone.pub'),
+    /network fornt does not exist/,
+  );
+  assert.match(
+    await must('grant --role deploy --stack shop gone gone.pub', 'node2'),
+    /no longer has --network front\. It stays in use until you update or remove shop_user\n.*no longer has --egress none/s,
+  );
   await must('grant --role read --logs narrowed narrowed.pub');
   assert.match(await keys.cluster('grant --role read replaced replaced.pub', skeinBinary, 'node1', 'colleague'), /^0 /);
   assert.match(await keys.get('node2', 'gone', '/services'), admitted);

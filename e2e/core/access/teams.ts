@@ -26,11 +26,14 @@ export async function checkTeams(script: Script, directory: string, socket: stri
   };
   await script(
     'node2',
-    'echo a | docker secret create token -; docker volume create media; docker volume create blog_left',
+    'echo a | docker secret create token -; docker volume create media; docker run --rm -v blog_left:/a ubuntu touch /a/left',
   );
   for (const command of ['docker stack deploy -d', `${skeinBinary} stack deploy -d`])
     assert.match(await deploy(blog, '--volume media', command), /the secret token.*grant it with --secret/);
-  assert.match(await deploy(blog, '--volume media --secret token', `${skeinBinary} stack deploy -d`), /blog_web are not called bank_db or db/);
+  assert.match(
+    await deploy(blog, '--volume media --secret token', `${skeinBinary} stack deploy -d`),
+    /blog_web are not called bank_db or db/,
+  );
 
   const inside = (name: string, line: string) =>
     script('node2', `docker exec $(docker ps -q -f name=blog_${name}.) sh -c '${line}'`);
@@ -56,10 +59,16 @@ export async function checkTeams(script: Script, directory: string, socket: stri
     '',
   );
   await eventually('the node refuses the volume', async () =>
-    /volume blog_left on this node does not belong to the stack blog/.test(
+    /volume blog_left on this node lacks the label of the stack blog/.test(
       await script('node2', 'docker service ps --no-trunc blog_thief'),
     ),
   );
   assert.equal(await script('node2', 'docker ps -aq -f name=blog_thief'), '');
+
+  // An import gets the label of the stack that mounts the volume. A node has to take an assigned copy without one, too.
+  await script('node2', `echo restored >file; tar -c file | ${skeinBinary} volume import --node node1 blog_made`);
+  assert.match(await script('node1', 'docker volume inspect -f {{.Labels}} blog_made'), /namespace:blog/);
+  await script('node2', `${skeinBinary} volume assign blog_left node2`);
+  await eventually('the task has the assigned copy', async () => (await inside('thief', 'ls /a')) === 'left\n');
   await script('node2', 'docker stack rm blog >/dev/null');
 }

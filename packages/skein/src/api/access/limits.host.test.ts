@@ -15,7 +15,7 @@ const [egress, mode, from] = ['egress', 'mode', 'from'].map((name) => `skein.pol
   string,
   string,
 ];
-const ofStack = (stack: string) => ({ 'com.docker.stack.namespace': stack });
+const ofStack = (stack: string): Record<string, string> => ({ 'com.docker.stack.namespace': stack });
 const Key = `SHA256:${'a'.repeat(43)}`;
 const ci = (terms = {}, stack = 'shop') => ({
   Role: 'deploy',
@@ -60,23 +60,23 @@ async function start() {
     });
   cluster.createNetwork('front');
   /** @param role undefined for an administrator. @returns the status and the body. */
-  const post = async (role: object | undefined, path: string, body: object): Promise<string> => {
+  const post = async (role: object | undefined, path: string, body: object, method?: string): Promise<string> => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-    const send = async (path: string, body: object) => {
-      const options = { socketPath: engine.socketPath, agent, method: 'POST', path };
+    const send = async (path: string, body: object, method = 'POST') => {
+      const options = { socketPath: engine.socketPath, agent, method, path };
       const sent = request({ ...options, headers: { 'Content-Type': 'application/json' } });
-      const [response] = await once(sent.end(JSON.stringify(body)), 'response');
+      const [response] = await once(sent.end(method === 'POST' ? JSON.stringify(body) : undefined), 'response');
       return `${response.statusCode} ${await text(response)}`;
     };
     try {
       if (role) assert.equal(await send(`/skein/access?key=${Key}`, role), '204 ');
-      return await send(path, body);
+      return await send(path, body, method);
     } finally {
       agent.destroy();
     }
   };
   const find = (name: string) => cluster.store.view((tx) => tx.findByName('service', name));
-  const write = (role: object | undefined, spec: { Name: string }, query = '') => {
+  const write = (role: object | undefined, spec: ReturnType<typeof specOf>, query = '') => {
     const version = find(spec.Name)?.meta?.version?.index;
     return post(role, version ? `/services/${spec.Name}/update?version=${version}${query}` : '/services/create', spec);
   };
@@ -108,6 +108,7 @@ test("a key changes its own policy, and no update or rollback removes an adminis
   await must(ci(), web(labelsOf('shop_web')));
   for (const labels of [{ [egress]: 'host' }, { [egress]: 'none', [mode]: 'audit' }])
     assert.match(await write(ci(), web(labels)), /^403 .*has to change or remove skein.policy.egress=none/);
+  assert.match(await swarm.post(ci(), '/services/shop_web', {}, 'DELETE'), /^403 .*has an administrator's policy/);
   await must(undefined, web());
   await must(ci(), web({ [egress]: 'host' }));
   assert.equal(labelsOf('shop_web')[egress], 'host');
@@ -242,7 +243,23 @@ test('only a node that checks owners gets a new volume of a key', async () => {
     /the check of a limited stack's volumes.*not available/,
   );
   await swarm.post(undefined, '/skein/grants', { ...ci({ Volumes: ['shop_new'] }), Key });
-  assert.equal(checked(), '{{ .Service.Name }}-{{.Node.Hostname}}');
+  assert.equal(swarm.labelsOf('shop_db')['skein.stack.given-volumes'], 'shop_new');
+  await must(ci({ Volumes: ['shop_new'] }), {
+    ...wanted,
+    Labels: { ...wanted.Labels, 'skein.stack.given-volumes': 'shop_db-n1' },
+  });
+  assert.deepEqual(
+    [checked(), swarm.labelsOf('shop_db')['skein.stack.given-volumes']],
+    ['{{ .Service.Name }}-{{.Node.Hostname}}', undefined],
+  );
+});
+
+test('a backup job does not take a volume from its stack', async () => {
+  await using swarm = await start();
+  const { must } = swarm;
+  const Mounts = [{ Type: 'volume', Source: 'wiki_data', Target: '/a' }];
+  await must(undefined, specOf('backup_job', { container: { Mounts } }));
+  await must(ci({}, 'wiki'), specOf('wiki_db', { container: { Mounts } }));
 });
 
 test('a key may limit its log and read the time zone', async () => {

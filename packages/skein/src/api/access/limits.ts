@@ -2,6 +2,8 @@
 import {
   beyondGrant,
   egressLabel,
+  givenVolumesLabel,
+  givenVolumesOf,
   grantedEgressLabel,
   type Labels,
   ownPolicyLabel,
@@ -9,6 +11,7 @@ import {
   ownVolumesOf,
   sharedNetworksLabel,
   sharedNetworksOf,
+  withGivenVolumes,
   withGrantedEgress,
   withList,
 } from '../../base/policy/index.ts';
@@ -66,12 +69,11 @@ function ofKey(role: DeployRole, spec: ServiceSpec, stored: ServiceSpec | undefi
       `give the ${object} the label ${wider}, because the grant enforces --egress ${egress}: remove that label`,
     );
   // A database must not stop because its volume is older than this check.
-  const given = [
-    ...volumeSources(stored).filter((each) => !ownVolumesOf(before).includes(each)),
-    ...(role.Volumes ?? []),
-  ];
-  const checked = volumeSources(spec).filter((each) => !given.includes(each));
-  return { labels: withList(labels, ownVolumesLabel, checked), warnings: own.warnings };
+  const unchecked = volumeSources(stored).filter((each) => !ownVolumesOf(before).includes(each));
+  const granted = role.Volumes ?? [];
+  const checked = volumeSources(spec).filter((each) => !unchecked.includes(each) && !granted.includes(each));
+  const { [givenVolumesLabel]: _sent, ...others } = withList(labels, ownVolumesLabel, checked);
+  return { labels: withGivenVolumes(others, [...givenVolumesOf(before), ...granted]), warnings: own.warnings };
 }
 
 /** An administrator may set any policy. The grant's egress applies where there is none. */

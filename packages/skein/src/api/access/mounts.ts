@@ -1,8 +1,7 @@
 /** The mounts that the role `deploy` may ask for. The node then checks who owns an existing volume. */
 import type * as api from '../../base/engine-api/index.ts';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { grantsOfStack, labelsOf } from '../../swarm/manager/index.ts';
-import { volumeSources } from '../../swarm/spec/index.ts';
+import { containerOf, volumeSources } from '../../swarm/spec/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import { type DeployRole, refusal } from './roles.ts';
 import { isNameOf, isOwn, stackLabel } from './stack-owner.ts';
@@ -22,22 +21,20 @@ export function checkMount(tx: ReadTransaction, role: DeployRole, spec: ServiceS
   if (!Source || role.Volumes?.includes(Source)) return;
   const stack = spec.annotations?.labels[stackLabel] ?? '';
   const name = sampleOf(Source, spec);
-  const isForeign = tx
-    .list('service')
-    .filter((other) => !isOwn(role, labelsOf(other)))
-    // A service that has the volume by a grant does not take it away from its stack.
-    .filter(
-      (other) => !grantsOfStack(tx, labelsOf(other)[stackLabel] ?? '').some(({ volumes }) => volumes.includes(name)),
-    )
-    .some((other) => volumeSources(other.spec).some((source) => sampleOf(source, other.spec) === name));
-  if (/^[\w.-]+$/.test(name) && isNameOf(tx, stack, name) && (!isForeign || isMounted(tx, spec, Source))) return;
-  throw refusal(
-    role,
-    `mount the volume ${Source}: its name has to begin with ${stack}_, and no other stack may use it, unless you grant it with --volume`,
+  // Another stack's task would take the volume for its own. A backup job mounts it without such a label.
+  const isForeign = tx.list('service').some(({ spec: other }) =>
+    containerOf(other)?.mounts.some(({ source, volumeOptions }) => {
+      const labels = volumeOptions?.labels ?? {};
+      return stackLabel in labels && !isOwn(role, labels) && sampleOf(source, other) === name;
+    }),
   );
+  if (!/^[\w.-]+$/.test(name) || !isNameOf(tx, stack, name))
+    throw refusal(role, `mount the volume ${Source}: let its name begin with ${stack}_, or grant it with --volume`);
+  if (isForeign && !isMounted(tx, spec, Source))
+    throw refusal(role, `mount the volume ${Source}, which another stack declares as its own: grant it with --volume`);
 }
 
-/** An administrator's backup job may join a volume later. That must not stop the stack's deployments. */
+/** Another stack may declare a volume later. That must not stop the stack's deployments. */
 function isMounted(tx: ReadTransaction, spec: ServiceSpec, source: string): boolean {
   return volumeSources(tx.findByName('service', spec.annotations?.name ?? '')?.spec).includes(source);
 }

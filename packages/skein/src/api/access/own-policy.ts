@@ -16,6 +16,22 @@ function hashOf(labels: Labels): string {
   return policy.length === 0 ? '' : createHash('sha256').update(JSON.stringify(policy)).digest('hex').slice(0, 16);
 }
 
+const hasOthersPolicy = (labels: Labels): boolean => !['', labels[ownPolicyLabel]].includes(hashOf(labels));
+
+const textOf = (labels: Labels): string =>
+  policyOf(labels)
+    .map((label) => label.join('='))
+    .join(' and ');
+
+/** The next deployment would create the object without its policy. @throws SkeinError PermissionDenied */
+export function checkRemoval(role: DeployRole, object: string, labels: Labels): void {
+  if (hasOthersPolicy(labels))
+    throw refusal(
+      role,
+      `remove the ${object}, which has an administrator's policy: an administrator has to remove it, or ${textOf(labels)}`,
+    );
+}
+
 /**
  * @param object such as `service shop_web`.
  * @returns the labels to store, without a grant's egress, and a warning if the wanted policy is not among them.
@@ -35,10 +51,8 @@ export function withOwnPolicy(
     ...Object.fromEntries([...others, ...policyOf(source)]),
     ...(hash !== '' && { [ownPolicyLabel]: hash }),
   });
-  if (present === '' || present === written) return { labels: labelsWith(wanted, asked), warnings: [] };
-  const policy = policyOf(stored)
-    .map((label) => label.join('='))
-    .join(' and ');
+  if (!hasOthersPolicy(stored)) return { labels: labelsWith(wanted, asked), warnings: [] };
+  const policy = textOf(stored);
   // An unchanged file has no policy, or the one from before the administrator's change.
   if (!['', written, present].includes(asked))
     throw refusal(role, `change the policy of the ${object}: an administrator has to change or remove ${policy}`);

@@ -1,7 +1,8 @@
 /** The routes of each role. A route that is not listed here is refused before its handler runs. */
+
 import type * as api from '../../base/engine-api/index.ts';
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { routesOf } from '../../swarm/manager/index.ts';
+import { labelsOf, nameOf, routesOf } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { networkCreateBody, withIpv6 } from '../convert/node-network.ts';
 import { configSpec, secretSpec } from '../convert/secret.ts';
@@ -17,6 +18,7 @@ import { decodeBody, decodeOwnBody } from '../schema.ts';
 import type { Call, Engine, Route } from '../types.ts';
 import { checkNetwork, checkService, checkSettings } from './deployable.ts';
 import { type Fields, pick } from './fields.ts';
+import { checkRemoval } from './own-policy.ts';
 import { type DeployRole, type Role, refusal } from './roles.ts';
 import { isOwn, isUsable, requireOwn, requireOwnName, requireUsable } from './stack-owner.ts';
 import { visible } from './visible.ts';
@@ -98,7 +100,12 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
     'GET /services': only<api.Service>(({ Spec }) => isOwn(role, Spec?.Labels)),
     'GET /services/:id': ofOwn,
     'GET /services/:id/logs': ofOwn,
-    'DELETE /services/:id': ofOwn,
+    'DELETE /services/:id': {
+      check: (call) => {
+        const service = own(call);
+        checkRemoval(role, `service ${nameOf(service)}`, labelsOf(service));
+      },
+    },
     'POST /services/create': { check: checkWritten },
     'POST /services/:id/update': {
       check: async (call) => {
@@ -184,6 +191,7 @@ function networkRules(engine: Engine, role: DeployRole): Rules {
       check: (call) => {
         const { Name, Labels, Scope } = findNetwork(engine, idOf(call), '');
         if (Scope !== 'swarm' || !isOwn(role, Labels)) throw refusal(role, `remove the network ${Name}`);
+        checkRemoval(role, `network ${Name}`, Labels ?? {});
       },
     },
     'POST /skein/networks/:id/labels': {

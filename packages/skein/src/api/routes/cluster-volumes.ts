@@ -1,5 +1,7 @@
 /** /skein/volumes: the volumes of all nodes. Also the plans that depend on them. */
+
 import * as z from 'zod';
+import { ownerLabels } from '../../swarm/manager/index.ts';
 import { serviceSpec } from '../convert/service.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
 import { empty, get, json, post, stream } from '../reply.ts';
@@ -60,7 +62,10 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
       });
     }),
     post('/skein/archives/:id', async (call) => {
-      await engine.nodeVolumes.import(nodeOf(engine, call), pathParameter(call, 'id'), call.body(), call.signal);
+      const volume = pathParameter(call, 'id');
+      const { controlAvailable } = engine.swarm.status();
+      const labels = controlAvailable ? engine.swarm.control().store.view((tx) => ownerLabels(tx, volume)) : {};
+      await engine.nodeVolumes.import(nodeOf(engine, call), volume, call.body(), call.signal, labels);
       return empty();
     }),
     get('/skein/nodes/:id/drain', async (call) =>

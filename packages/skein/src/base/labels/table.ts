@@ -368,6 +368,11 @@ export const skeinLabels = {
     'On services with a writable mount: [the writers that the file declares](../guides/services.md#one-writer). `share=implied` means that `--compose` has set `skein.volumes`',
   ),
 
+  givenVolumes: ofGrant(
+    'skein.stack.given-volumes',
+    'names of volumes',
+    'an administrator has granted or assigned these volumes, so they need no label',
+  ),
   grantedEgress: ofGrant(
     'skein.stack.granted-egress',
     'destinations',

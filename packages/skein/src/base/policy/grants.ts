@@ -5,6 +5,7 @@ import { contains, lastAddress, parseSubnet } from '../network/subnet.ts';
 import { egressLabel, modeLabel, readLabels } from './labels.ts';
 import type { Entry, Labels } from './types.ts';
 
+export const givenVolumesLabel = skeinLabels.givenVolumes.key;
 export const grantedEgressLabel = skeinLabels.grantedEgress.key;
 export const ownPolicyLabel = skeinLabels.ownPolicy.key;
 export const ownVolumesLabel = skeinLabels.ownVolumes.key;
@@ -16,6 +17,27 @@ export const sharedNetworksOf = (labels: Labels | undefined): string[] => listIt
 
 /** @returns the sources of the mounts whose volumes have to belong to the service's stack. */
 export const ownVolumesOf = (labels: Labels | undefined): string[] => listItems(labels?.[ownVolumesLabel]);
+
+export const givenVolumesOf = (labels: Labels | undefined): string[] => listItems(labels?.[givenVolumesLabel]);
+
+/** @returns whether a node would check the volume's owner for a service with these labels. A template fits any text. */
+export const checksVolume = (labels: Labels | undefined, name: string): boolean =>
+  ownVolumesOf(labels).some((source) =>
+    new RegExp(
+      `^${source
+        .split(/\{\{.*?\}\}/)
+        .map((part) => part.replace(/\W/g, '\\$&'))
+        .join('.+')}$`,
+    ).test(name),
+  );
+
+/** @returns the labels with those of the volumes as given that a node would check. */
+export const withGivenVolumes = (labels: Labels, names: readonly string[]): Labels =>
+  withList(
+    labels,
+    givenVolumesLabel,
+    [...givenVolumesOf(labels), ...names].filter((name) => checksVolume(labels, name)),
+  );
 
 /** @returns the labels with this list, or without the key if the list is empty. */
 export function withList(labels: Labels, key: string, items: readonly string[]): Labels {

@@ -9,7 +9,13 @@ import {
   servesEarlyLabel,
 } from '../../base/containers/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
-import { ownPolicyLabel, ownVolumesLabel, sharedNetworksLabel, withGrantedEgress } from '../../base/policy/index.ts';
+import {
+  givenVolumesLabel,
+  ownPolicyLabel,
+  ownVolumesLabel,
+  sharedNetworksLabel,
+  withGrantedEgress,
+} from '../../base/policy/index.ts';
 
 /** A deployment or the manager sets these on the services that are written for other reasons. */
 const ownLabels = new Set(
@@ -21,6 +27,7 @@ const ownLabels = new Set(
     plannedNodeLabel,
     ranAgainLabel,
     servesEarlyLabel,
+    givenVolumesLabel,
     ownPolicyLabel,
     ownVolumesLabel,
     sharedNetworksLabel,

@@ -32,5 +32,6 @@ export { unlockKeyOf, withKnownKey } from './unlock-key.ts';
 export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';
 export { followsVolumesDefault, mountsOf, serviceName } from './volumes/data.ts';
 export { isPrunable } from './volumes/needs.ts';
+export { ownerLabels } from './volumes/owners.ts';
 export { type WireguardOffer, wireguardMetadata } from './wireguard.ts';
 export { undeclaredWriters } from './writers/warnings.ts';

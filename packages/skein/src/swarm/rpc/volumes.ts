@@ -80,7 +80,8 @@ export const volumeOrder = z.discriminatedUnion('op', [
   /** The user gives up the missing disks of these volumes and paths. Only for a node that has listed them. */
   z.object({ op: z.literal('forget-disks'), volumes: z.array(z.string()) }),
   z.object({ op: z.literal('export'), volume: name, onlyValid: z.boolean().optional() }),
-  z.object({ op: z.literal('import'), volume: name }),
+  /** A new volume gets the labels. */
+  z.object({ op: z.literal('import'), volume: name, labels: z.record(z.string(), z.string()).optional() }),
 ]);
 export type VolumeOrder = z.infer<typeof volumeOrder>;
 type Fields<Op> = Omit<Extract<VolumeOrder, { op: Op }>, 'op'>;
@@ -199,8 +200,14 @@ export class NodeVolumes {
     return read();
   }
 
-  async import(nodeId: string, volume: string, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    using channel = await this.#open(nodeId, { op: 'import', volume }, signal);
+  async import(
+    nodeId: string,
+    volume: string,
+    archive: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    labels: Readonly<Record<string, string>> = {},
+  ): Promise<void> {
+    using channel = await this.#open(nodeId, { op: 'import', volume, labels }, signal);
     await channel.expect(volumeFrames.done);
     await Promise.all([channel.expect(volumeFrames.done), sendStream(channel, archive)]);
   }

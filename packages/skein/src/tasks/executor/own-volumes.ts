@@ -1,6 +1,6 @@
 /** The node's check that a limited task gets only the volumes of its stack. A name does not prove that. */
 import { ifCode, SkeinError } from '../../base/index.ts';
-import { ownVolumesOf, stackLabel } from '../../base/policy/index.ts';
+import { givenVolumesOf, ownVolumesOf, stackLabel } from '../../base/policy/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ContainerRuntime, MountSpec } from '../../runtime/container/types.ts';
 import { expandTemplate, type TemplateContext } from '../../swarm/template/index.ts';
@@ -18,12 +18,13 @@ export async function checkOwners(
   { volumes }: Pick<ContainerRuntime, 'volumes'>,
 ): Promise<void> {
   for (const name of checkedNames(task, context)) {
-    const isMounted = mounts.some(({ Source }) => Source === name);
-    const volume = isMounted ? await volumes.find(name).catch(ifCode('NotFound')) : undefined;
+    const isChecked =
+      mounts.some(({ Source }) => Source === name) && !givenVolumesOf(task.serviceAnnotations?.labels).includes(name);
+    const volume = isChecked ? await volumes.find(name).catch(ifCode('NotFound')) : undefined;
     if (volume && volume.Labels?.[stackLabel] !== stackOf(task))
       throw new SkeinError(
         'PermissionDenied',
-        `the volume ${name} on this node does not belong to the stack ${stackOf(task)}: use another name, or let an administrator grant it with --volume`,
+        `the volume ${name} on this node lacks the label of the stack ${stackOf(task)}: if it has the stack's data, let an administrator grant it with --volume`,
       );
   }
 }

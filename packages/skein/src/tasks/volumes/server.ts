@@ -126,7 +126,7 @@ class VolumeServer {
       case 'export':
         return this.#export(order, channel);
       case 'import':
-        return this.#import(order.volume, channel);
+        return this.#import(order, channel);
     }
   }
 
@@ -270,7 +270,7 @@ class VolumeServer {
     await sendStream(channel, pack(Mountpoint, channel.closed));
   }
 
-  async #import(name: string, channel: Channel): Promise<void> {
+  async #import({ volume: name, labels: wanted = {} }: Order<'import'>, channel: Channel): Promise<void> {
     const { arrivals } = this.#volumes;
     await this.#requireRoom(name, false);
     const id = transientArrival + newHexId();
@@ -278,7 +278,7 @@ class VolumeServer {
       const data = await arrivals.open(id, name);
       await channel.send(volumeFrames.done);
       await unpack(readStream(channel), data, channel.closed);
-      const labels = (await this.#volumes.inspect(name).catch(ifCode('NotFound')))?.Labels ?? {};
+      const labels = (await this.#volumes.inspect(name).catch(ifCode('NotFound')))?.Labels ?? wanted;
       // The files fill an empty volume, which stays its slot's.
       const earlier = this.#volumes.identityOf(name);
       const origin = {

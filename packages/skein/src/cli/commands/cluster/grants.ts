@@ -1,4 +1,5 @@
 /** Gives an ssh key a role, or takes it away. The swarm keeps the grant, and a line in authorized_keys lets the key ask for it. */
+
 import { CommandError } from '../../../base/command-error.ts';
 import type { AccessRequest, SwarmGrants, SwarmNode } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
@@ -10,6 +11,7 @@ import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { fingerprintOf, grantLine, isWholeKey, type KeyLine, wordsWithKey, wordsWithRole } from '../authorized-keys.ts';
 import { Daemon } from './daemon.ts';
+import { grantWarnings } from './grant-warnings.ts';
 import { type KeyFile, readKeyFiles, replaceLines } from './key-files.ts';
 import { isManager, nameOf, sshOf } from './roles.ts';
 
@@ -96,7 +98,15 @@ export async function grant(context: Context, role: AccessRequest, keyFile: stri
     throw new CommandError(
       `authorized_keys on ${nameOf(rival.node)} has this key already, with other rights: use a key of its own`,
     );
+  const warnings = await daemon.ask((client) =>
+    grantWarnings(
+      client,
+      role,
+      stored.Grants.find((each) => each.Name === Name),
+    ),
+  );
   if (isKept) await daemon.ask((client) => client.send('/skein/grants', { body: { ...role, Key } }));
+  for (const warning of warnings) context.err.write(`Warning: ${warning}\n`);
   const line = grantLine(Name, publicKey, isKept ? wordsWithKey(Name, publicKey) : wordsWithRole(role));
   // Writing a line ends the key's open connections, so a repeated command leaves a correct one alone.
   const isCorrect = (file: KeyFile): boolean =>

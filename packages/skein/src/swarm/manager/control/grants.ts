@@ -1,14 +1,7 @@
 /** Keeps the roles of ssh keys in the cluster object, which earlier releases store unchanged. */
 import { clone, equals } from '@bufbuild/protobuf';
 import { SkeinError } from '../../../base/index.ts';
-import {
-  beyondGrant,
-  ownVolumesLabel,
-  ownVolumesOf,
-  stackLabel,
-  withGrantedEgress,
-  withList,
-} from '../../../base/policy/index.ts';
+import { beyondGrant, stackLabel, withGivenVolumes, withGrantedEgress } from '../../../base/policy/index.ts';
 import { type Cluster, type Grant, type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { labelsOf, nameOf } from '../policy.ts';
@@ -57,8 +50,7 @@ function applyGrant(tx: WriteTransaction, stored: Service, grant: Grant, earlier
   const ofOthers = grantsOfStack(tx, labelsOf(stored)[stackLabel] ?? '').find(({ egress }) => egress !== '');
   for (const annotations of [service.spec?.annotations, service.previousSpec?.annotations]) {
     if (annotations === undefined) continue;
-    const checked = ownVolumesOf(annotations.labels).filter((name) => !grant.volumes.includes(name));
-    const labels = withList(annotations.labels, ownVolumesLabel, checked);
+    const labels = withGivenVolumes(annotations.labels, grant.volumes);
     const isChanged = grant.egress !== '' || Boolean(earlier?.egress);
     annotations.labels = { ...(isChanged ? withGrantedEgress(labels, grant.egress || ofOthers?.egress) : labels) };
   }

@@ -1,4 +1,5 @@
 /** `volume assign`: the user decides which copy of a volume is the valid one. */
+
 import { invalid, newObjectId, SkeinError } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
@@ -28,6 +29,7 @@ import {
 import { copyIn, generationsOf } from './copies.ts';
 import { userOf } from './data.ts';
 import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksElsewhere, tasksUsing } from './groups.ts';
+import { giveVolumes } from './owners.ts';
 import { noteChoice } from './roll-call.ts';
 import { placedOn, type User } from './users.ts';
 
@@ -74,6 +76,7 @@ export function assignCopy(tx: WriteTransaction, assignment: Assignment): { grou
   );
   // One that is failing over would undo the decision.
   const leaving = tasksElsewhere(tx, group.claims);
+  giveVolumes(tx, named);
   replaceTasks(tx, [...new Set([...tasks, ...leaving])], now);
   rehome(tx, group, to, State.GIVEN_UP, (each) => copies.get(each) ?? {});
   noteChoice(tx, named);
