@@ -81,7 +81,18 @@ async function runningTasks({ client, stack }: Target): Promise<Task[]> {
   return (await labelled(client, '/tasks', stack)).filter((task) => !hasEnded(stateOf(task)));
 }
 
-/** Waits until all tasks of a removed stack have ended. */
+/** Waits until all tasks of a removed stack have ended. Like docker, it also waits for a node that is cut off. */
 export async function tasksGone(target: Target): Promise<void> {
-  while ((await runningTasks(target)).length > 0) await sleep(pollMs, undefined, { signal: target.signal });
+  let reportAt = performance.now() + defaultGraceMs + reportMs;
+  for (let left = await runningTasks(target); left.length > 0; left = await runningTasks(target)) {
+    if (performance.now() >= reportAt) {
+      reportAt = Number.POSITIVE_INFINITY;
+      const nodes = (await target.client.list('/nodes')).filter(({ ID }) => left.some(({ NodeID }) => NodeID === ID));
+      const names = nodes.map(({ Description, Status }) => `${Description?.Hostname} (${Status?.State})`);
+      target.reporter.warn(
+        `Still waiting for tasks on ${names.join(', ') || 'a removed node'}. Ctrl-C ends the wait, but not the removal`,
+      );
+    }
+    await sleep(pollMs, undefined, { signal: target.signal });
+  }
 }

@@ -29,7 +29,10 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
     warnOfLocalPaths(reading, name, service, directory);
     checkDependencies(file, name);
     if (service.pull_policy && !service.build)
-      reading.warn(project, `services.${name}.pull_policy is ignored: use --resolve-image`);
+      reading.warn(
+        project,
+        `services.${name}.pull_policy is ignored: ${service.pull_policy === 'build' ? 'add "build" to the service' : 'use --resolve-image'}`,
+      );
     return {
       ...withLifetime(withSwarmCondition(service), awaited.has(name)),
       environment: mapValues(service.environment ?? {}, (value) => value && withoutForeignTemplates(value)),

@@ -121,7 +121,10 @@ function uncheckedHosts(view: View, selected: readonly CheckName[]): Finding[] {
   const notes = view.snapshot.silent
     .filter(({ answers }) => answers)
     .map(({ address, busy, alive, reason }) => ({
-      ...note(`${view.host(address)} was not checked`, busy && alive ? 'it was too busy to answer' : reason),
+      ...note(
+        `${view.host(address)} was not checked`,
+        busy && alive ? 'it was too busy to answer, or is too far away' : reason,
+      ),
       about: { nodes: [view.host(address)] },
     }));
   const unseen = view.unseenNodes();
