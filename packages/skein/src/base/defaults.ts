@@ -121,6 +121,14 @@ const table = [
     change: 'With --compose, a service with image and build runs an existing image that no deployment has built',
     risk: 'A new service needs --build or pull_policy to be built, if its image exists already',
   },
+  {
+    name: 'peer-address',
+    release: '0.5.0',
+    scope: 'swarm',
+    change:
+      'With --compose, servers see a new service with one replica under its virtual IP, so they can trust its name',
+    risk: 'A server that trusts such a service as tasks.NAME has to trust NAME instead',
+  },
 ] as const satisfies readonly Default[];
 
 export type DefaultName<Scope = Default['scope']> = Extract<(typeof table)[number], { scope: Scope }>['name'];

@@ -104,6 +104,7 @@ const info: Fields = {
     CpuCfsPeriod CpuCfsQuota PidsLimit IPv4Forwarding NFd NGoroutines NEventsListener SystemTime LoggingDriver CgroupDriver CgroupVersion
     KernelVersion OperatingSystem OSVersion OSType Architecture NCPU MemTotal DockerRootDir Name Labels ServerVersion DefaultRuntime
     LiveRestoreEnabled SecurityOptions IndexServerAddress`),
+  Defaults: whole('Swarm'),
   Swarm: { ...whole('NodeID NodeAddr LocalNodeState ControlAvailable RemoteManagers Nodes Managers'), Cluster: meta },
 };
 

@@ -123,11 +123,11 @@ export const skeinLabels = {
   },
   peerAddress: {
     ...ofService,
-    key: 'skein.peer-address',
+    key: 'skein.balance.peer-address',
     page: 'stack-files.md#trust-by-name',
     values: ['virtual-ip', 'task'],
     effect: [
-      'While the service has one replica, servers see its TCP connections come from its virtual IP. `--compose` sets this on new services',
+      'While the service has one replica, servers see its TCP connections come from its virtual IP. With the defaults of 0.5.0, `--compose` sets this on new services',
       "Servers see the task's address. This is the default",
     ],
     applies: 'to new tasks: run `docker service update --force`',

@@ -60,7 +60,7 @@ const section = (heading: string, items: readonly string[]): string[] =>
 
 const pairText = ([name = '', value = '']: string[]): string => `  ${name}: ${value}`;
 
-const defaultsLines = ({ Host, Swarm, Values }: NonNullable<Info['Defaults']>): string[] =>
+const defaultsLines = ({ Swarm, Host = Swarm, Values }: NonNullable<Info['Defaults']>): string[] =>
   section(
     ` Defaults: ${Host}${Swarm && Swarm !== Host ? ` (the swarm has ${Swarm})` : ''}`,
     (Values ?? []).map(({ Name, Value, Chosen }) => `${Name}: ${Value}${Chosen ? ' (your setting)' : ''}`),

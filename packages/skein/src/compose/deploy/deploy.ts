@@ -55,9 +55,11 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
   if (checksFirst) await checkWithManager(lists, withoutBuildSecrets(written), options);
   const declared = await withDeclaredWriters(planning, written, options);
-  const addressed = await withFixedAddresses(planning, declared, info.Defaults !== undefined);
+  // A role sees only the swarm's defaults, and may not fix a virtual IP.
+  const addressed = await withFixedAddresses(planning, declared, info.Defaults?.Host !== undefined);
   const stack = options.compose ? await withLastingData(planning, addressed, options) : addressed;
-  const prefersReleased = releaseHas(info.Defaults?.Swarm ?? '', 'released-images');
+  const defaults = info.Defaults?.Swarm ?? '';
+  const prefersReleased = releaseHas(defaults, 'released-images');
   const chosen = await withChosenBuilds(planning, stack, { ...options, prefersReleased });
   const built = await BuiltImages.build(planning, chosen, options.credentials);
   // A build takes long, so the lists are read again after it.
@@ -69,7 +71,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   ];
   await secrets.deploy(options.compose);
   await configs.deploy(options.compose);
-  const plan = await planServices(planning, chosen, { ...options, secrets, configs, built });
+  const plan = await planServices(planning, chosen, { ...options, secrets, configs, built, defaults });
   await requirePortScopes(lists, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
   // The manager warns only of the services that are written. Without the check, it may still refuse a label.
   const ofServices = checksFirst ? plan.flatMap(({ spec }) => serviceWarningLines(spec)) : [];

@@ -1,5 +1,6 @@
 /** Plans the services of a deployment, and writes them. */
 
+import { releaseHas } from '../../base/defaults.ts';
 import type { Service, ServiceSpec } from '../../base/engine-api/index.ts';
 import { familiarImage, resolveDigest } from '../../base/engine-client/images.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
@@ -49,6 +50,8 @@ interface PlanOptions extends ImageOptions {
   readonly secrets: Versions;
   readonly configs: Versions;
   readonly built: BuiltImages;
+  /** The release whose defaults the swarm has. */
+  readonly defaults: string;
 }
 
 const forceOf = (spec: Service['Spec']) => spec?.TaskTemplate?.ForceUpdate ?? 0;
@@ -72,7 +75,7 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
     const name = nameOf(spec);
     const existing = services.find((service) => nameOf(service) === name);
     if (options.compose) {
-      showVirtualIp(spec, existing);
+      showVirtualIp(spec, existing, releaseHas(options.defaults, 'peer-address'));
       keepExecutable(stack, key, spec, existing);
     }
     // Unchanged tasks keep running.
