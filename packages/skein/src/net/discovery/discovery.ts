@@ -3,6 +3,7 @@ import { type NetworkDB, NetworkDBError, type TableChange } from '@skein/gossip'
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import { type AttachmentOptions, Attachments } from './attachments.ts';
+import { EarlyCallers } from './early-callers.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
 import { ListedNames } from './listed-names.ts';
 import type { NameServer } from './name-server/types.ts';
@@ -36,6 +37,7 @@ class NameService implements Discovery {
   readonly #attachments: Attachments;
   readonly #names: ReadyNames;
   readonly #starting: StartingNames;
+  readonly #callers: EarlyCallers;
   readonly #listed: ListedNames;
   #endedTasks: ServiceList['endedTasks'] = new Set();
   /** This host's endpoints by ID. BOUNDED by its containers. */
@@ -59,6 +61,7 @@ class NameService implements Discovery {
     this.#attachments = new Attachments(options);
     this.#names = new ReadyNames(nameServer);
     this.#starting = new StartingNames(nameServer, logger);
+    this.#callers = new EarlyCallers(logger);
     this.#listed = new ListedNames(nameServer);
     this.#remembered = namesFile === undefined ? undefined : new RememberedNames(namesFile, logger);
     for (const { endpointId, networkId, value } of this.#remembered?.entries() ?? []) {
@@ -112,8 +115,13 @@ class NameService implements Discovery {
     this.#put(endpoint, false);
   }
 
+  introduce(containerId: string, endpoints: readonly PublishedEndpoint[]): void {
+    this.#callers.set(this.#gossip?.db, containerId, endpoints);
+  }
+
   announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void {
     this.#starting.announce(containerId, endpoints);
+    this.introduce(containerId, []);
   }
 
   setFailing(containerId: string, isFailing: boolean): void {

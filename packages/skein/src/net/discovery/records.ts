@@ -6,6 +6,8 @@ import type { PublishedEndpoint } from './types.ts';
 export const endpointTable = 'endpoint_table';
 /** Has the same records, for tasks that are not healthy yet. */
 export const startingTable = 'skein_starting_table';
+/** Has the same records, for tasks that are about to start, and that servers see under their virtual IP. */
+export const callerTable = 'skein_caller_table';
 /** Gossip's bulk syncs run every 30 s: a record that is missing after two of them no longer exists. */
 export const recordGraceMs = 60_000;
 /** libnetwork writes this for a service without a virtual IP. It is how Go prints a missing address. */

@@ -176,6 +176,8 @@ export interface Discovery extends AsyncDisposable {
    * the overlay driver does when it attaches the container.
    */
   publish(endpoint: PublishedEndpoint): void;
+  /** Lets servers see a task under its virtual IP before it starts, until `announce`. It gets neither names nor traffic. */
+  introduce(containerId: string, endpoints: readonly PublishedEndpoint[]): void;
   /** Sets the endpoints of a task that is not healthy yet; none when that is over. They get names, but no traffic of its service. */
   announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void;
   /** While a task's health check fails, it finds starting tasks as if it were one of them. `announce` resets this. */

@@ -252,6 +252,13 @@ export class ContainerNetwork implements Disposable {
     changed();
   }
 
+  /** Lets servers see a task's first connections under its virtual IP. Call it early, because other hosts have to learn it. */
+  introduce(containerId: string): void {
+    const record = this.#records.get(containerId);
+    if (record?.spec.service?.showsVirtualIp)
+      this.#options.discovery.introduce(containerId, this.#namedEndpoints(record));
+  }
+
   /**
    * Lets a task that is not healthy yet be found by its own names. It gets connections only with `servesEarly`.
    * @param isAwaited those wait for a port that is still closed.

@@ -42,6 +42,7 @@ function scene(
     },
     hostNetwork: () => ({ networkNamespace: '', ...files }),
     openPorts: nothing,
+    introduce: () => undefined,
     announce: () => undefined,
     namesSettled: async () => undefined,
     publish: () => undefined,
@@ -246,6 +247,19 @@ test('only a container that runs already does without a leader', async () => {
     await controller.start(never);
     assert.deepEqual(joined.mock.calls.at(-1)?.arguments[1], { needsLeader });
   }
+});
+
+test('servers learn of a task before its container exists, but it is published only after its start', async () => {
+  const steps: string[] = [];
+  const network = {
+    introduce: () => void steps.push(`introduce with ${created.size} containers`),
+    announce: () => void steps.push('announce'),
+    publish: () => void steps.push('publish'),
+  };
+  const { controller, created } = scene({ network, runtime: { start: async () => void steps.push('start') } });
+  await controller.prepare(never);
+  await controller.start(never);
+  assert.deepEqual(steps, ['introduce with 0 containers', 'introduce with 1 containers', 'start', 'publish']);
 });
 
 test('a failed task reports its own error, not that of the cleanup', async () => {

@@ -75,6 +75,7 @@ export interface ControllerContext {
     | 'up'
     | 'hostNetwork'
     | 'openPorts'
+    | 'introduce'
     | 'announce'
     | 'namesSettled'
     | 'publish'
@@ -152,6 +153,7 @@ export class ContainerController implements TaskController {
       const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
       signal.throwIfAborted();
       const network = await this.#networkUp(signal);
+      if (!this.#hasCheck()) this.#context.network.introduce(this.containerId);
       if (!this.#exists()) await this.#create(spec, network, imageId);
     });
   }
@@ -174,8 +176,8 @@ export class ContainerController implements TaskController {
           if (!this.#isConnected) await this.#networkUp(signal);
           await this.#context.network.openPorts(this.containerId);
           // Its first lookups may come before `start` returns.
-          const [check = 'NONE'] = this.#spec().healthcheck?.test ?? [];
-          if (check !== 'NONE') this.#context.network.announce(this.containerId);
+          if (this.#hasCheck()) this.#context.network.announce(this.containerId);
+          else this.#context.network.introduce(this.containerId);
           await this.#context.network.namesSettled();
           this.#isAwaited = this.#context.isAwaited?.() ?? false;
           await this.#context.runtime
@@ -326,6 +328,12 @@ export class ContainerController implements TaskController {
         `task ${this.#task.id} is not a container: Skein does not support runtime ${this.#task.spec?.runtime.case ?? 'unknown'}`,
       );
     return spec;
+  }
+
+  /** The image may have a health check all the same. */
+  #hasCheck(): boolean {
+    const [check = 'NONE'] = this.#spec().healthcheck?.test ?? [];
+    return check !== 'NONE';
   }
 
   #template(): TemplateContext {

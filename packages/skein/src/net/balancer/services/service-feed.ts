@@ -1,6 +1,6 @@
 /** Copies the endpoint and peer records in gossip to the service table. */
 import type { NetworkDB, TableChange } from '@skein/gossip';
-import { decodeRecord, endpointTable, startingTable } from '../../discovery/records.ts';
+import { callerTable, decodeRecord, endpointTable, startingTable } from '../../discovery/records.ts';
 import { backendOf, ipv6BackendOf, peerAddressesOf, peerTable } from './records.ts';
 import type { BackendRecord, ServiceTable } from './service-table.ts';
 
@@ -35,6 +35,7 @@ export class ServiceFeed implements Disposable {
     watches.defer(db.watch(peerTable, undefined, (change) => this.#takePeer(change)));
     watches.defer(db.watch(endpointTable, undefined, (change) => this.#takeEndpoint(change)));
     watches.defer(db.watch(startingTable, undefined, (change) => this.#takeStarting(change)));
+    watches.defer(db.watch(callerTable, undefined, (change) => this.#takeCaller(change)));
     for (const { key, value } of db.deletedEntries(endpointTable)) {
       for (const [, backend] of backendsOf(key, value)) if (backend) this.#options.noteEnd(backend);
     }
@@ -70,6 +71,14 @@ export class ServiceFeed implements Disposable {
     if (!decodeRecord(value)?.servesEarly) return;
     for (const [id, backend] of backendsOf(`starting ${key}`, value))
       this.#put(networkId, id, type === 'delete' ? undefined : backend && { ...backend, ports: [], isStarting: true });
+    this.#options.changed(networkId);
+  }
+
+  /** Such a task does not run yet, so it gets no traffic. Its row only counts for `callers`. */
+  #takeCaller({ type, networkId, key, value }: TableChange): void {
+    const idle = { ports: [], isStarting: true, isDisabled: true };
+    for (const [id, backend] of backendsOf(`caller ${key}`, value))
+      this.#put(networkId, id, type === 'delete' ? undefined : backend && { ...backend, ...idle });
     this.#options.changed(networkId);
   }
 
