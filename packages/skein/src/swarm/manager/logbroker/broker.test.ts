@@ -34,7 +34,7 @@ async function setUp(t: Parameters<typeof startTestCluster>[0]) {
   };
   // Calls on one connection arrive in order, so the broker has received ListenSubscriptions when this call fails.
   await assert.rejects(publish('', []), /missing subscription ID/);
-  return { ...cluster, nodeId, subscriptions, first, publish };
+  return { ...cluster, nodeId, client, subscriptions, first, publish };
 }
 
 async function readAll<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -67,6 +67,26 @@ test("a node gets the reader's request, and its log lines reach the reader", asy
   assert.equal(message?.taskId, 't1');
   assert.equal(message?.stream, 'stderr');
   assert.equal(message?.timestamp, '2023-11-14T22:13:20.000000005Z');
+});
+
+test('a follower resumes without a gap or a repeat when its node subscribes again', async (t) => {
+  const { server, client, nodeId, first, publish } = await setUp(t);
+  const stop = new AbortController();
+  t.after(() => stop.abort());
+  const reader = server.logs.subscribe({ ...request, follow: true, tail: 1, signal: stop.signal });
+  const reading = (async () => {
+    const lines: string[] = [];
+    for await (const { data } of reader) if (lines.push(Buffer.from(data).toString()) === 4) break;
+    return lines;
+  })();
+  const context = { serviceId: 's1', nodeId, taskId: 't1' };
+  const line = (seconds: bigint, text: string) => ({ context, timestamp: { seconds }, data: Buffer.from(text) });
+  const id = (await first).value?.id ?? '';
+  await publish(id, [line(10n, 'a'), line(11n, 'b')]);
+  const again = (await client.listenSubscriptions({}, { signal: stop.signal })[Symbol.asyncIterator]().next()).value;
+  assert.deepEqual([again?.id, again?.options?.tail, again?.options?.since?.seconds], [id, 0n, 11n]);
+  await publish(id, [line(11n, 'b'), line(11n, 'c'), line(12n, 'd')]);
+  assert.deepEqual(await reading, ['a', 'b', 'c', 'd']);
 });
 
 test('a subscription on the node is closed when its reader leaves', async (t) => {

@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import type { Timestamp } from '@bufbuild/protobuf/wkt';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { RpcError, rpcInvalid, Wakeup } from '../../../base/index.ts';
 import {
@@ -12,16 +12,17 @@ import {
   type SubscriptionMessage,
 } from '../../../base/swarmkit/gen/logbroker_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { nowNanoseconds } from '../../../base/time/timestamps.ts';
 import type { Store } from '../../store/types.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { isPrintable } from '../reported.ts';
 import { callerOf } from '../server/peer.ts';
 import type { ClusterLogMessage, ClusterLogRequest, ClusterLogs } from '../types.ts';
-import { Subscription } from './subscription.ts';
+import type { LogFilter } from './progress.ts';
+import { Subscription, timestampFromNanos } from './subscription.ts';
 
 /** Maximum number of concurrent readers. */
 const maxSubscriptions = 1_000;
-const nanosPerSecond = 1_000_000_000n;
 
 /**
  * Transfers task logs from the nodes to readers. The broker announces each reader's subscription to the nodes with
@@ -92,7 +93,7 @@ export class LogBroker implements ClusterLogs {
         for (const subscription of [...this.#subscriptions.values()]) {
           if (sent.has(subscription.id) || !subscription.contains(nodeId)) continue;
           sent.set(subscription.id, subscription);
-          yield subscription.message;
+          yield subscription.announce(nodeId, nowNanoseconds());
         }
       }
     } finally {
@@ -103,6 +104,7 @@ export class LogBroker implements ClusterLogs {
   async #publish(messages: AsyncIterable<PublishLogsMessage>, context: HandlerContext): Promise<object> {
     const { nodeId } = callerOf(context.values);
     let subscription: Subscription | undefined;
+    let isNew: LogFilter | undefined;
     try {
       for await (const message of messages) {
         subscription = this.#subscriptionFor(message.subscriptionId, subscription);
@@ -112,7 +114,8 @@ export class LogBroker implements ClusterLogs {
           const received = foreign.context?.nodeId ?? '';
           throw new RpcError('PermissionDenied', `invalid NodeID: expected=${nodeId};received=${received}`);
         }
-        await subscription.push(this.#ownLogs(nodeId, subscription, message.messages), context.signal);
+        isNew ??= subscription.newFilter(nodeId);
+        await subscription.push(this.#ownLogs(nodeId, subscription, message.messages), context.signal, isNew);
       }
       subscription?.done(nodeId);
       return {};
@@ -149,6 +152,7 @@ export class LogBroker implements ClusterLogs {
   #watch(subscription: Subscription): () => void {
     return this.#store.watch((events) => {
       for (const { table, action, object } of events) {
+        if (action === 'delete' && table === 'task' && 'serviceId' in object) subscription.forget(object);
         if (action === 'delete') continue;
         if (table === 'node' && subscription.contains(object.id) && this.#isDown(object.id)) {
           subscription.done(object.id, unavailable(object.id));
@@ -202,10 +206,6 @@ function clusterMessage(message: LogMessage): ClusterLogMessage {
     data: message.data,
     attributes: Object.fromEntries(message.attrs.map(({ key, value }) => [key, value])),
   };
-}
-
-function timestampFromNanos(nanos: bigint): Timestamp {
-  return create(TimestampSchema, { seconds: nanos / nanosPerSecond, nanos: Number(nanos % nanosPerSecond) });
 }
 
 /** Formats a time like Docker's logs: Go's time.RFC3339Nano with all nine digits. */

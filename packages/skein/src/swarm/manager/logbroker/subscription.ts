@@ -1,4 +1,5 @@
 import { create } from '@bufbuild/protobuf';
+import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import { newObjectId, RpcError, Wakeup } from '../../../base/index.ts';
 import {
   type LogMessage,
@@ -10,9 +11,14 @@ import {
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/types.ts';
+import { type LogFilter, nanosOf, Progress } from './progress.ts';
+
+const nanosPerSecond = 1_000_000_000n;
 
 /** With this much in the queue, nodes wait until the reader catches up. */
 const maxQueued = { batches: 64, bytes: 1024 * 1024 } as const;
+
+const everyLine: LogFilter = () => true;
 
 /** One reader of logs, with the nodes that have not finished and their queued messages. */
 export class Subscription {
@@ -22,6 +28,8 @@ export class Subscription {
   readonly #nodes = new Set<string>();
   /** All nodes that ever matched, so each is asked once. */
   readonly #asked = new Set<string>();
+  /** What a follower has got from each node. BOUNDED by the number of nodes. */
+  readonly #progress = new Map<string, Progress>();
   readonly #unscheduled = new Set<string>();
   readonly #errors: string[] = [];
   /** BOUNDED by maxQueued and one batch. */
@@ -45,6 +53,28 @@ export class Subscription {
 
   contains(nodeId: string): boolean {
     return this.#nodes.has(nodeId);
+  }
+
+  /** @returns the message for a node. One that was asked before is asked for what the follower lacks. */
+  announce(nodeId: string, now: bigint): SubscriptionMessage {
+    const { options } = this.message;
+    if (!options?.follow) return this.message;
+    const progress = this.#progress.get(nodeId);
+    const tail = options.tail < 0n ? Number(-options.tail - 1n) : undefined;
+    if (progress === undefined) this.#progress.set(nodeId, new Progress(tail, now));
+    const time = progress?.resumeTime();
+    if (time === undefined) return this.message;
+    const isEarly = options.since !== undefined && time < nanosOf(options.since);
+    return { ...this.message, options: { ...options, tail: 0n, ...(!isEarly && { since: timestampFromNanos(time) }) } };
+  }
+
+  /** @returns the filter for one PublishLogs call of a node, which drops the lines that a follower has got. */
+  newFilter(nodeId: string): LogFilter {
+    return this.#progress.get(nodeId)?.newFilter() ?? everyLine;
+  }
+
+  forget({ id, nodeId }: Task): void {
+    this.#progress.get(nodeId)?.forget(id);
   }
 
   /** Finds the nodes of all matching tasks. @returns the new ones. */
@@ -81,7 +111,7 @@ export class Subscription {
   }
 
   /** Queues log messages for the reader. Waits while the queue is full. */
-  async push(messages: readonly LogMessage[], signal: AbortSignal): Promise<void> {
+  async push(offered: readonly LogMessage[], signal: AbortSignal, isNew = everyLine): Promise<void> {
     while (this.#isFull() && !signal.aborted && !this.message.close) {
       await new Promise<void>((resolve) => {
         const done = (): void => {
@@ -93,7 +123,10 @@ export class Subscription {
         signal.addEventListener('abort', done, { once: true });
       });
     }
-    if (messages.length === 0 || signal.aborted || this.message.close) return;
+    if (signal.aborted || this.message.close) return;
+    // The filter runs after the wait, because it counts its lines as delivered.
+    const messages = offered.filter(isNew);
+    if (messages.length === 0) return;
     this.#queue.push(messages);
     this.#queuedBytes += sizeOf(messages);
     this.#arrived.notify();
@@ -138,6 +171,10 @@ export class Subscription {
     for (const resolve of this.#spaceWaiters) resolve();
     this.#spaceWaiters.clear();
   }
+}
+
+export function timestampFromNanos(nanos: bigint): Timestamp {
+  return create(TimestampSchema, { seconds: nanos / nanosPerSecond, nanos: Number(nanos % nanosPerSecond) });
 }
 
 function sizeOf(messages: readonly LogMessage[]): number {
