@@ -27,7 +27,7 @@ export class BuiltImages {
   ): Promise<BuiltImages> {
     const built = new BuiltImages();
     const ids = new Map<string, string>();
-    const names: [name: string, id: string][] = [];
+    const names: GivenName[] = [];
     for (const [service, { build, image = '' }] of Object.entries(services)) {
       if (!build) continue;
       const name = familiarImage(image.split('@', 1)[0] ?? '');
@@ -35,10 +35,11 @@ export class BuiltImages {
       const key = JSON.stringify(recipe);
       const id = ids.get(key) ?? (await provideImage(target, build, { service, name, credentials, secrets }));
       ids.set(key, id);
-      for (const tag of [name, ...tags]) names.push([familiarImage(tag), id]);
+      for (const tag of [name, ...tags]) names.push({ name: familiarImage(tag), id, service });
       built.#byService.set(service, `${name}@${id}`);
     }
-    for (const [name, id] of names) {
+    for (const warning of sharedNameWarnings(names)) target.reporter.warn(warning);
+    for (const { name, id } of names) {
       built.#byName.set(name, `${name}@${id}`);
       if (target.isDryRun) continue;
       await rememberBuild(target.client, nameFingerprint(name), id);
@@ -51,6 +52,22 @@ export class BuiltImages {
   of(service: string, image: string): string | undefined {
     return this.#byService.get(service) ?? this.#byName.get(familiarImage(image));
   }
+}
+
+/** A name that a service gives to the image that it has built. */
+interface GivenName {
+  readonly name: string;
+  readonly id: string;
+  readonly service: string;
+}
+
+/** A copied service often keeps the `image` of its original by mistake. */
+export function sharedNameWarnings(names: readonly GivenName[]): string[] {
+  return [...Map.groupBy(names, ({ name }) => name)].flatMap(([name, given]) => {
+    if (new Set(given.map(({ id }) => id)).size < 2) return [];
+    const services = [...new Set(given.map(({ service }) => service))];
+    return `WARNING: services ${services.join(', ')} build different images under the name ${name}. Each runs its own, but the name means the image of ${services.at(-1)}: give each build its own name`;
+  });
 }
 
 /** @param name with a tag. */
