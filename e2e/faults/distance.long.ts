@@ -5,7 +5,7 @@ import { loadavg } from 'node:os';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Timeline } from '../../packages/skein/src/base/engine-api/index.ts';
-import { type DoctorReport, isProblem, type Verdict } from '../../packages/skein/src/observe/doctor/index.ts';
+import type { DoctorReport } from '../../packages/skein/src/observe/doctor/index.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster } from '../support/cluster.ts';
 import { until } from '../support/patience.ts';
@@ -68,7 +68,6 @@ test('distance causes no election, no replaced task and no alarm', { timeout: (m
   await Promise.all(Object.entries(delaysMs).map(([host, delayMs]) => cluster.setLine(host, { delayMs, lossPercent })));
 
   const complaints: string[] = [];
-  const verdicts: Verdict[] = [];
   const end = performance.now() + minutes * 60_000;
   /** Repeats a step on each manager in turn. The step returns what it has seen go wrong. */
   const repeat = async (name: string, pauseMs: number, step: (host: string, round: number) => Promise<string>) => {
@@ -87,10 +86,7 @@ test('distance causes no election, no replaced task and no alarm', { timeout: (m
   await Promise.all([
     repeat('doctor', 8_000, async (host) => {
       const { verdict, findings } = await examine(cluster, host);
-      verdicts.push(verdict);
-      // A stalled disk or processor of this machine leaves a check unfinished, which is no alarm.
-      if (verdict === 'unknown') console.log(findings.map(({ subject }) => subject).join('; '));
-      return findings.some(isProblem) ? JSON.stringify(findings) : '';
+      return verdict === 'pass' ? '' : JSON.stringify(findings);
     }),
     repeat('trace', 20_000, async (host, round) => {
       await cluster.mustAsync(host, `skein trace ${traces[Math.floor(round / managers.length) % traces.length]}`);
@@ -118,9 +114,6 @@ test('distance causes no election, no replaced task and no alarm', { timeout: (m
       Entries.filter(({ Kind, Time }) => Time >= since && !Kind.startsWith('service-')),
       [],
     );
-  });
-  await t.test('most runs of the doctor have finished all checks', () => {
-    assert.ok(verdicts.filter((each) => each !== 'pass').length <= verdicts.length / 5, verdicts.join());
   });
   await t.test('the doctor shows the round trips', async () => {
     const { stdout } = await cluster.runAsync('node3', 'skein doctor');

@@ -16,7 +16,8 @@ const timeoutMs = 20 * 60_000;
 /** Parts of the paths of files that get no neighbours, in the gate and among the long tests. */
 export const alone = [
   // Their daemons have to keep real deadlines, such as the default heartbeat. Busy neighbours would starve them.
-  ...['.alone.', 'core/uncached', 'faults/flood.long', 'faults/nemesis-single', 'faults/restart-together'],
+  ...['.alone.', 'core/uncached'],
+  ...['faults/distance', 'faults/flood.long', 'faults/nemesis-single', 'faults/restart-together'],
   // They load both processors on purpose.
   ...['faults/busy', '-faults.long'],
   // They keep two or three emulated machines busy, and each needs a processor to meet its timeouts.
