@@ -150,7 +150,7 @@ export const areas: Readonly<Record<string, Area>> = {
     tests:
       words(`core/ci-runner core/containers core/laptop core/lifecycle core/reach core/swarm core/tools dockerd/clients
       dockerd/compose-runs dockerd/hosts-conventions dockerd/image-requests dockerd/interop-skein dockerd/migrate-files
-      dockerd/plugins faults/flood faults/managers. faults/traefik-guide upgrade/defaults upgrade/earlier-command upgrade/from- vm/tutorial`),
+      dockerd/plugins faults/flood faults/managers. faults/traefik-guide upgrade/defaults upgrade/earlier-command upgrade/from- upgrade/teams vm/tutorial`),
   },
   command: {
     sources: skein('cli/'),

@@ -28,8 +28,8 @@ export async function callAs(socketPath: string, role: AccessRequest, method: st
 }
 
 /** Stands in for ssh with a forced command. @returns the variables of a client. */
-export function forcedCommand(directory: string, flags: string): string[] {
-  const script = `#!/bin/sh\nexec env -u DOCKER_HOST -u SKEIN_HOST ${skeinBinary} system dial-stdio ${flags}\n`;
+export function forcedCommand(directory: string, flags: string, skein = skeinBinary): string[] {
+  const script = `#!/bin/sh\nexec env -u DOCKER_HOST -u SKEIN_HOST ${skein} system dial-stdio ${flags}\n`;
   writeFileSync(join(directory, 'ssh'), script, { mode: 0o755 });
   return [`PATH=${directory}:${process.env.PATH}`, 'DOCKER_HOST=ssh://ci', 'SKEIN_HOST=ssh://ci'];
 }
