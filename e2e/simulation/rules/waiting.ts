@@ -32,7 +32,7 @@ function canHear(world: World, host: Host): boolean {
 /** Facts in the leader's store, and the hosts that have had the time to hear them. */
 class News {
   readonly #world: World;
-  readonly #facts = new Map<string, { readonly since: number; readonly heardBy: Set<Host> }>();
+  readonly #facts = new Map<string, { readonly since: number; readonly heardAt: Map<Host, number> }>();
 
   constructor(world: World) {
     this.#world = world;
@@ -41,16 +41,16 @@ class News {
   set(facts: readonly string[]): void {
     for (const fact of this.#facts.keys()) if (!facts.includes(fact)) this.#facts.delete(fact);
     for (const fact of facts)
-      if (!this.#facts.has(fact)) this.#facts.set(fact, { since: this.#world.now, heardBy: new Set() });
+      if (!this.#facts.has(fact)) this.#facts.set(fact, { since: this.#world.now, heardAt: new Map() });
   }
 
   /** Call it every second. A host forgets all when it is off. */
   spread(): void {
     for (const host of this.#world.hosts) {
       const [hears, forgets] = [canHear(this.#world, host), host.troubledMs(1_000, 'host', 'left') > 0];
-      for (const [fact, { heardBy }] of this.#facts) {
-        if (forgets) heardBy.delete(host);
-        else if (hears && this.ageMs(fact) >= newsMs) heardBy.add(host);
+      for (const [fact, { heardAt }] of this.#facts) {
+        if (forgets) heardAt.delete(host);
+        else if (hears && this.ageMs(fact) >= newsMs && !heardAt.has(host)) heardAt.set(host, this.#world.now);
       }
     }
   }
@@ -60,8 +60,8 @@ class News {
     return this.#world.now - (this.#facts.get(fact)?.since ?? this.#world.now + 1);
   }
 
-  isHeard(fact: string, host: Host): boolean {
-    return this.#facts.get(fact)?.heardBy.has(host) ?? false;
+  isHeard(fact: string, host: Host, forMs = 0): boolean {
+    return (this.#facts.get(fact)?.heardAt.get(host) ?? Infinity) <= this.#world.now - forMs;
   }
 }
 
@@ -116,12 +116,12 @@ export function waits(world: World): Rule {
       if (since === undefined || !client || host.troubledMs(0, 'away', 'restart', 'slow') > 0) continue;
       const doesWait = client.namespace?.waiting.has(virtualIp) ?? false;
       const [none, coming] = [`none ${service.id}`, `coming ${service.id}`];
-      // A node notices the end of a wait within two seconds.
+      // A node ends a wait within a second after it has heard, however late that is.
       if (news.ageMs(none) >= 2 * newsMs)
         world.judge(
           'waits',
           doesWait && `${host.name} waits for ${name} with zero replicas`,
-          !canHear(world, host) && unheard,
+          !(canHear(world, host) && news.isHeard(none, host, 1_000)) && unheard,
         );
       if (news.ageMs(coming) >= newsMs && world.now - since < waitMs)
         world.judge(
