@@ -94,6 +94,8 @@ export function waits(world: World): Rule {
   const news = new News(world);
   /** By host and virtual IP: when it lost its last task. */
   const gaps = new Map<string, number>();
+  /** As the last leader had them: a gap may begin while there is none. */
+  let services: readonly Service[] = [];
 
   function outlookOf(tx: ReadTransaction, { id, spec }: Service): string[] {
     if (spec?.mode.case === 'replicated' && spec.mode.value.replicas === 0n) return [`none ${id}`];
@@ -105,7 +107,8 @@ export function waits(world: World): Rule {
   }
 
   function judge(kernel: Kernel): void {
-    const [host, services] = [world.hostOf(kernel), world.read(servicesIn) ?? []];
+    const host = world.hostOf(kernel);
+    services = world.read(servicesIn) ?? services;
     for (const service of services) {
       const [virtualIp, name] = [virtualIpOf(service), service.spec?.annotations?.name];
       const key = `${host.name} ${virtualIp}`;
@@ -113,7 +116,8 @@ export function waits(world: World): Rule {
       if (spaces.some(({ virtualIps }) => virtualIps.get(virtualIp)?.length) || spaces.length === 0) gaps.delete(key);
       else if (!gaps.has(key)) gaps.set(key, world.now);
       const [since, client] = [gaps.get(key), clientsOf(world).find((each) => each.kernel === kernel)];
-      if (since === undefined || !client || host.troubledMs(0, 'away', 'restart', 'slow') > 0) continue;
+      if (since === undefined || !client || !world.leader) continue;
+      if (host.troubledMs(0, 'away', 'restart', 'slow') > 0) continue;
       const doesWait = client.namespace?.waiting.has(virtualIp) ?? false;
       const [none, coming] = [`none ${service.id}`, `coming ${service.id}`];
       // A node ends a wait within a second after it has heard, however late that is.
