@@ -166,7 +166,7 @@ export function endedTasks(world: World): Rule {
 
   function excuseOf(client: Host, { kernel }: Container, ageMs: number): Finding {
     if (!canHear(world, client)) return unheard;
-    if (world.leaderSince > world.now - ageMs) return 'another manager leads, which has not heard the report';
+    if (world.leaderSince >= world.now - ageMs) return 'another manager leads, which has not heard the report';
     const view = client.daemon?.view();
     const isNotLost = ({ address, state, meta }: { address: string; state: string; meta?: string }): boolean =>
       view?.outerAddress(address.split(':')[0] ?? '') === kernel.machine.address
