@@ -5,6 +5,7 @@ import { ClusterSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen
 import { EndpointSpecSchema, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   ContainerStatusSchema,
+  NodeRole,
   NodeStatus_State,
   NodeStatusSchema,
   TaskState,
@@ -127,6 +128,17 @@ test('a task that nothing replaces has ended when its silent host has missed the
   setDown(messages.heartbeatFailure, false);
   assert.deepEqual(feed.current.endedTasks, [place()]);
   assert.equal(listed()?.expectsTask, false);
+});
+
+const unasked = { todo: 'the leader does not ask a removed host whether it lives (ADR 0032)' };
+test('a task has ended when its dead host is removed before it counts as down', unasked, async () => {
+  await using cluster = new TestCluster();
+  const { feed, place } = scene(cluster);
+  const address = place();
+  cluster.changeNode('n1', (node) => Object.assign(node.spec ?? {}, { desiredRole: NodeRole.WORKER }));
+  cluster.control.removeNode('n1', true);
+  cluster.run(1_000);
+  assert.deepEqual(feed.current.endedTasks, [address]);
 });
 
 test('an end that a new daemon reports is listed, and an ordinary one is not', async () => {
