@@ -185,12 +185,15 @@ export class User {
   /** @param change undefined for a rollback. */
   updateService(what: string, name: string, change?: (spec: ServiceSpec) => void): Outcome {
     return this.ask(`service ${what} ${name}`, (control, { sets }) => {
-      const { id = '', meta, spec, previousSpec } = control.store.view((tx) => tx.findByName('service', name)) ?? {};
+      const service = control.store.view((tx) => tx.findByName('service', name));
+      const { id = '', meta, spec, previousSpec, updateStatus } = service ?? {};
       const base = change ? spec : previousSpec;
       if (base === undefined) return;
       const next = clone(ServiceSpecSchema, base);
       change?.(next);
-      sets(`service ${name}`, serviceValue(next), rolledBackValue(spec));
+      // A rollback skips a refused spec that no task runs.
+      const fallbacks = updateStatus?.isRefused && previousSpec ? [spec, previousSpec] : [spec];
+      sets(`service ${name}`, serviceValue(next), ...fallbacks.map(rolledBackValue));
       const rollback = change ? 'none' : 'previous';
       control.updateService(id, meta?.version?.index ?? 0n, change ? next : (spec as ServiceSpec), { rollback });
     });
