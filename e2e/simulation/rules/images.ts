@@ -1,5 +1,6 @@
 /** The leader gives up a running task on a living node only when the node of its successor has the image. */
 import type { Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
 import { isUnderWay, movesIn } from '../../../packages/skein/src/swarm/manager/volumes/claims.ts';
@@ -10,8 +11,9 @@ import { givenUpBy, isDown } from './grace.ts';
 export function images(world: World): Rule {
   function judge(tx: ReadTransaction, old: Task, next: Task): void {
     const move = next.serviceAnnotations?.name === 'db' ? movesIn(tx).find(isUnderWay) : undefined;
-    // A drain also stops a task that no other node can run. Then the task's own host counts.
-    const nodeId = next.preparedNode || move?.to || old.nodeId;
+    // A drain also stops a task that no other node can run, as while its volume has not moved yet. Then the task's own host counts.
+    const isDrained = tx.get('node', old.nodeId)?.spec?.availability === NodeSpec_Availability.DRAIN;
+    const nodeId = next.preparedNode || (!isDrained && move?.to) || old.nodeId;
     const [host, { image }] = [world.hosts.find((each) => each.nodeId === nodeId), containerOf(next.spec)];
     const name = `${old.serviceAnnotations?.name}.${old.slot}.${old.id}`;
     if (host)
