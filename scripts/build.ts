@@ -60,7 +60,7 @@ async function bundleSkein(): Promise<string[]> {
     entryPoints: [main],
     bundle: true,
     platform: 'node',
-    target: 'node24',
+    target: 'node26',
     conditions: ['source'],
     sourcemap: true,
     // The engine keeps the text in memory, at two bytes a character if one comment has a character beyond ASCII.

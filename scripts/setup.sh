@@ -1,12 +1,12 @@
 #!/bin/sh
-# Installs what this project needs and the machine lacks: Debian packages (apt) and npm packages, Node 24 among them.
-# Usage: scripts/setup.sh [--unit | --build | --demo | --test | --full | --long | --bench | --fresh]   Says what it installs; installs nothing that is there.
+# Installs what this project needs and the machine lacks: Debian packages (apt) and npm packages, Node 26 among them.
+# Usage: scripts/setup.sh [--unit | --build | --package | --demo | --test | --full | --long | --bench | --fresh]   Says what it installs; installs nothing that is there.
 set -eu
 cd "$(dirname "$0")/.."
 purpose="${1:---build}"
 case "$purpose" in
-  --unit | --build | --demo | --test | --full | --long | --bench | --fresh) ;;
-  *) echo "skein setup: unknown option '$purpose'; use --unit, --build, --demo, --test, --full, --long, --bench or --fresh" >&2 && exit 2 ;;
+  --unit | --build | --package | --demo | --test | --full | --long | --bench | --fresh) ;;
+  *) echo "skein setup: unknown option '$purpose'; use --unit, --build, --package, --demo, --test, --full, --long, --bench or --fresh" >&2 && exit 2 ;;
 esac
 
 # Debian lacks these programs or versions, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
@@ -36,6 +36,8 @@ need_command() { command -v "$1" >/dev/null 2>&1 || missing="$missing $2"; }
 need_file() { for file in $1; do [ -e "$file" ] && return; done; missing="$missing $2"; }
 
 need_command git git
+# Node links it.
+need_file "/usr/lib/*/libatomic.so.1" libatomic1
 if [ "$purpose" = "--fresh" ]; then
   need_command debootstrap debootstrap
   need_file /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
@@ -43,6 +45,13 @@ elif [ "$purpose" != "--unit" ]; then
   need_command clang clang
   need_file "/usr/include/linux/bpf.h" linux-libc-dev
 fi
+case "$purpose" in --package | --test | --full | --long)
+  need_command zip zip
+  need_command gpg gpg
+  need_command gpg-agent gpg-agent
+  ;;
+esac
+[ "$purpose" != "--package" ] || purpose=--build
 if [ "$purpose" != "--unit" ] && [ "$purpose" != "--build" ] && [ "$purpose" != "--fresh" ]; then
   need_command containerd containerd
   need_command runc runc
@@ -182,8 +191,8 @@ fi
 
 lock="$(sha256sum package-lock.json | cut -d' ' -f1)"
 if [ ! -x node_modules/.bin/node ] || [ "$(cat node_modules/.skein-lock 2>/dev/null || true)" != "$lock" ]; then
-  echo "skein setup: installing npm packages (Node 24 LTS among them)"
-  # Without --loglevel, npm warns for each package that the machine's own Node is too old. The project brings Node 24.
+  echo "skein setup: installing npm packages (Node 26 among them)"
+  # Without --loglevel, npm warns for each package that the machine's own Node is too old. The project brings Node 26.
   npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
   printf '%s\n' "$lock" >node_modules/.skein-lock
 fi

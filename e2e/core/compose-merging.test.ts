@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { ProjectFolder } from '../../packages/skein/src/compose/testing.ts';
 import { composeDirectory } from '../support/compose.ts';
@@ -44,7 +44,7 @@ const service = (name: string, lines: readonly string[]) =>
 
 test('random projects mean the same as in docker compose', async () => {
   const services = fc.array(fc.tuple(untagged, untagged, keys), { minLength: 8, maxLength: 8 });
-  const property = fc.asyncProperty(services, fc.constantFrom('one', 'two', '*'), async (all, profile) => {
+  const property = fc.property(services, fc.constantFrom('one', 'two', '*'), async (all, profile) => {
     const file = (lines: (layers: (typeof all)[number], name: string) => string[]) =>
       `services:\n${all.map((layers, n) => service(`s${n}`, lines(layers, `s${n}`))).join('')}`;
     using folder = new ProjectFolder({

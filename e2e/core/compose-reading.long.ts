@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CommandError } from '../../packages/skein/src/base/command-error.ts';
 import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { checkAsManager } from '../../packages/skein/src/compose/index.ts';
@@ -63,7 +63,7 @@ async function judge(folder: ProjectFolder, { name, text }: Change): Promise<voi
 test('Skein refuses what Compose refuses, and reads the rest alike', { skip: currentCompose.skip }, async () => {
   using folder = new ProjectFolder(otherFiles);
   const part = process.env.SKEIN_PART;
-  const sample = fc.sample(fc.constantFrom(...changes), { seed: testSeed(), numRuns: 700, unbiased: true });
+  const sample = await fc.sample(fc.noBias(fc.constantFrom(...changes)), { seed: testSeed(), numRuns: 700 });
   const differences: string[] = [];
   for (const change of part ? changes.filter(({ name }) => name.includes(part)) : new Set(sample))
     await judge(folder, change).catch((error) => differences.push(`${change.name}\n${error.message}`));

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { dueAfter } from '../../packages/skein/src/swarm/spec/schedule.ts';
 
@@ -48,14 +48,14 @@ function isDue(expression: string, time: number): boolean {
 test('a schedule is due when cron runs it', async () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-cron-'));
   const seed = testSeed();
-  const all = ['* * * * *', ...nicknames, ...fc.sample(expression, { seed, numRuns: 200, unbiased: true })];
+  const all = ['* * * * *', ...nicknames, ...(await fc.sample(fc.noBias(expression), { seed, numRuns: 200 }))];
   const input = all.map((each) => `${each} true\n`).join('');
   assert.equal(spawnSync('crontab', ['-n', '-'], { input }).status, 0, 'cron accepts them');
   const tables = join(directory.path, 'cron.d');
   mkdirSync(tables);
   writeFileSync(join(tables, 'all'), all.map((each, index) => `${each} root echo ${index} >>/run/due\n`).join(''));
   const newYear = Date.parse('2027-01-01T00:00Z');
-  const minutes = fc.sample(fc.nat(366 * 24 * 60), { seed, numRuns: 24, unbiased: true });
+  const minutes = await fc.sample(fc.noBias(fc.nat(366 * 24 * 60)), { seed, numRuns: 24 });
   for (const time of [0, 2 * 24 * 60, ...minutes].map((minute) => newYear + minute * 60_000)) {
     const start = new Date(time - 2000).toISOString().slice(0, 19).replace('T', ' ');
     const words = [

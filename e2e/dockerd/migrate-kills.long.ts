@@ -31,7 +31,7 @@ async function killInSteps(
 ): Promise<void> {
   const hasEnded = (): boolean => flags.includes('--undo') && !existsSync(join(swarm.directory(host), 'journal.json'));
   const after = (reached: number): number => steps.find((step) => step > reached) ?? stepsThere + 1;
-  for (let step: number | undefined = 0; step !== undefined && !hasEnded(); )
+  for (let step: number | undefined = 0; step !== undefined && !hasEnded();)
     step = await swarm.killAt(host, after(step), { flags, input });
 }
 

@@ -215,7 +215,7 @@ test('a database keeps its rows through updates, scalings, drains, moves, dead d
   const left = isLong
     ? [...Object.keys(steps), ...Object.keys(steps)]
     : Object.keys(steps).filter((name) => inGate.test(name));
-  for (let hasFailed = false; left.length > 0 && !hasFailed; ) {
+  for (let hasFailed = false; left.length > 0 && !hasFailed;) {
     const [name = ''] = left.splice(left.indexOf(pick(left)), 1);
     hasFailed = true;
     await context.test(name, async () => {

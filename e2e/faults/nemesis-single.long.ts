@@ -45,7 +45,7 @@ test(`${seconds} s of faults, seed ${seed}`, { timeout: (seconds + 240) * 1000 }
   const pauses: number[] = [];
   let withoutLeader = 0;
   await sleep(calmMs);
-  for (const end = Date.now() + seconds * 1000; Date.now() < end; ) {
+  for (const end = Date.now() + seconds * 1000; Date.now() < end;) {
     const leader = await eventually('a manager knows the leader', () => leaderOf(cluster));
     const others = hosts.filter((host) => host !== leader);
     const host = random() < leaderShare ? leader : (others[Math.floor(random() * others.length)] ?? leader);

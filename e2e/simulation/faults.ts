@@ -110,7 +110,7 @@ export const faults = {
     host.stop({ isRestart: dice.chance(0.8), downMs: dice.between(300, 5_000) });
     note('restarts');
     for (let left = dice.between(1, 4); left > 0; left--) {
-      for (const end = world.now + 30_000; !host.daemon?.view()?.report() && world.now < end; ) await sleep(1);
+      for (const end = world.now + 30_000; !host.daemon?.view()?.report() && world.now < end;) await sleep(1);
       await sleep(dice.span(1, dice.chance(0.7) ? 10 : 1_000));
       note('is killed soon after its start');
       host.kill(dice.span(100, 2_000));

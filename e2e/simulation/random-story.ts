@@ -205,8 +205,7 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
   world.history.note(`the style is "${style}"`);
   if (style !== 'calm' && style !== 'short faults') await underFaults(world, user, style);
   world.isGentle = true;
-  if (style === 'short faults')
-    for (const end = world.now + troubleMs; world.now < end; ) await shortFault(world, user);
+  if (style === 'short faults') for (const end = world.now + troubleMs; world.now < end;) await shortFault(world, user);
   // Faults may have left damage that only a later command meets.
   else await calm(world, user, style === 'calm' ? Infinity : 3);
   // Only a leader that is a minute old replaces the keys at once, while the removed node still asks for them.

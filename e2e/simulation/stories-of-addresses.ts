@@ -19,7 +19,7 @@ const newAddressWhileJoining = (isTold: boolean): Plan => ({
     const [leader, , host] = world.hosts as [Host, Host, Host];
     await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
     // The leader starts its etcd before it answers.
-    for (const end = world.now + 60_000; leader.machine.processes.size < 2 && world.now < end; ) await sleep(1);
+    for (const end = world.now + 60_000; leader.machine.processes.size < 2 && world.now < end;) await sleep(1);
     const change = { advertiseAddress: 'eth0', dataPathAddress: '', managerAddress: '' };
     const moving = move(host);
     if (isTold) void user.attempt('node3 is told its address', () => host.call((node) => node.changeAddress(change)));

@@ -102,8 +102,7 @@ export const storiesOfRestarts: Record<string, Plan> = {
         await sleep(10_000 + world.dice.between(0, 500));
         manager.kill(20);
         await sleep(20);
-        for (const end = world.now + 30_000; !(hasSession() && isInGossip(manager)) && world.now < end; )
-          await sleep(1);
+        for (const end = world.now + 30_000; !(hasSession() && isInGossip(manager)) && world.now < end;) await sleep(1);
         await sleep(100);
         world.check("a node with a session is in its manager's gossip", !hasPeer() && 'node1 does not know node2');
       }

@@ -28,7 +28,7 @@ const fullDiskWhileSendingTo = (port: number): Plan => ({
     await user.ask('swarm update --data-path wireguard', (control) =>
       control.changeNetwork({ wireguard: true, port: 4790, addressPools: [] }),
     );
-    for (const end = world.now + 60_000; !isDue() && world.now < end; ) await sleep(5);
+    for (const end = world.now + 60_000; !isDue() && world.now < end;) await sleep(5);
     world.check('the story goes as planned', !isDue() && 'node3 does not have both paths');
     host.disk.isFull = true;
     await sleep(3_000);
@@ -119,7 +119,7 @@ export const stories: Record<string, Plan> = {
     async story(world, user) {
       const [off, host] = [world.leader as Host, lastHost(world)];
       await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
-      for (const end = world.now + 60_000; !host.hasManagerFiles && world.now < end; ) await sleep(1);
+      for (const end = world.now + 60_000; !host.hasManagerFiles && world.now < end;) await sleep(1);
       using _off = off.trouble('host');
       off.cutPower(70_000);
       world.check(
@@ -164,7 +164,7 @@ export const stories: Record<string, Plan> = {
     async story(world, user) {
       const [leader, host] = world.hosts as [Host, Host];
       await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
-      for (const end = world.now + 60_000; !host.manager && world.now < end; ) await sleep(5);
+      for (const end = world.now + 60_000; !host.manager && world.now < end;) await sleep(5);
       world.check('the story goes as planned', !host.manager && 'node2 is not a manager');
       leader.kill(1_000);
       await sleep(15_000);

@@ -17,7 +17,7 @@ export function killHost(cluster: Cluster, host: string): void {
   // It stays silent until the end of the test.
   cluster.skipFinalChecks('control');
   cluster.must(host, 'ip link set eth0 down');
-  for (const end = performance.now() + timeoutMs; ; ) {
+  for (const end = performance.now() + timeoutMs; ;) {
     const pids = processesOf(cluster, host);
     if (pids.length === 0) return;
     assert.ok(performance.now() < end, `processes of ${host} do not end: ${pids.join(' ')}`);

@@ -101,7 +101,7 @@ export async function openConnections(cluster: Cluster): Promise<() => Promise<v
  * repeats a script that fails for lack of a leader.
  */
 function shellAcrossElections(cluster: Cluster, host: string, script: string): string {
-  for (const deadline = performance.now() + patienceMs; ; )
+  for (const deadline = performance.now() + patienceMs; ;)
     try {
       return shell(cluster, host, script);
     } catch (error) {

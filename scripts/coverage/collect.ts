@@ -40,7 +40,7 @@ function newParts({ scriptId, functions }: Profiler.ScriptCoverage): Parts[1] {
   if (script.isWritten.length < hasRun.length) script.isWritten = new Uint8Array(hasRun.length);
 
   const parts: Parts[1] = [];
-  for (let start = hasRun.indexOf(1); start >= 0; ) {
+  for (let start = hasRun.indexOf(1); start >= 0;) {
     const gap = hasRun.indexOf(0, start);
     const end = gap < 0 ? hasRun.length : gap;
     if (script.isWritten.subarray(start, end).includes(0)) parts.push([start, end]);

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tries this checkout's HEAD on a minimal Debian 12 with only git and npm. Usage: run.sh [COMMAND...]
+# Tries this checkout's HEAD on a minimal Debian 12 with only git, npm and the libatomic1 that Node links. Usage: run.sh [COMMAND...]
 # The command runs in the clone; the default is steps.sh. Only the base system and downloads are kept for the next run.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -88,7 +88,7 @@ else
   echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
   connect
   inside / sh -ec 'apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends git npm >/dev/null
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends git npm libatomic1 >/dev/null
     rm -r /var/lib/apt/lists/*'
   rm -f "$cache"/base-*
   tar -cf "$base.new" -C "$root" --numeric-owner --exclude='./var/cache/apt/archives/*.deb' .

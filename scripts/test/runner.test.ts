@@ -13,7 +13,7 @@ const root = resolve(import.meta.dirname, '../..');
 function runTest(body: string) {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-runner-'));
   const header = `import { appendFileSync } from 'node:fs'; import { describe, test } from 'node:test';
-    import fc from '${import.meta.resolve('fast-check')}'; appendFileSync('runs', 'x');`;
+    import * as fc from '${import.meta.resolve('fast-check')}'; appendFileSync('runs', 'x');`;
   writeFileSync(join(directory.path, 'a.test.mjs'), `${header}\n${body}`);
   const runner = `import { runFiles } from '${import.meta.resolve('./run-files.ts')}';
     import { closingLines, hasPassed } from '${import.meta.resolve('./results.ts')}';

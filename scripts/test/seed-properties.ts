@@ -1,5 +1,5 @@
 /** Loaded before each test file, so that property tests draw the same values in every run. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { testSeed } from '../../packages/skein/src/base/testing.ts';
 
 fc.configureGlobal({ seed: testSeed() });

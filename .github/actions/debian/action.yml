@@ -11,7 +11,7 @@ runs:
   steps:
     - uses: actions/setup-node@v4
       with:
-        node-version: 24
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
@@ -27,6 +27,6 @@ runs:
           --volume /lib/modules:/lib/modules:ro --volume /tmp --volume /var/tmp --volume /var/lib/skein-lab \
           debian:12 sh -ec '
             apt-get update -qq
-            apt-get install -y -qq --no-install-recommends ca-certificates git
+            apt-get install -y -qq --no-install-recommends ca-certificates git libatomic1
             git config --global --add safe.directory "*"
             PATH="/opt/node/bin:$PATH" sh -c "$COMMAND"'

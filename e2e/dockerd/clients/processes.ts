@@ -95,7 +95,7 @@ export async function states(engine: Engine): Promise<Seen> {
 
   await engine.run('loop', { ...brief, HostConfig: { NetworkMode: 'none', RestartPolicy: { Name: 'always' } } });
   const shown = new Set<unknown>();
-  for (let count = 0; count < 3; ) {
+  for (let count = 0; count < 3;) {
     const container = await engine.must('GET /containers/loop/json');
     const [listed] = asList(await engine.must('GET /containers/json?filters={"name":["loop"]}'));
     shown.add(at(container, 'State', 'Status')).add(at(listed, 'State'));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { testSeed } from '../../../packages/skein/src/base/testing.ts';
 import { eventually } from '../../support/cluster.ts';
 import { dockerdSocket } from '../../support/dockerd.ts';
@@ -118,9 +118,10 @@ export async function deployRandomWorkload(swarm: MigratingSwarm): Promise<Rando
   const stackFile = join(swarm.cluster.lab.paths.data, 'stack.yml');
   const idle = { image: 'ubuntu', command: ['sleep', 'infinity'], stop_signal: 'SIGKILL' };
   const services = Object.fromEntries(
-    fc
-      .sample(service, { seed, numRuns: 4, unbiased: true })
-      .map((keys, index) => [`s${index}`, { ...idle, ...keys, deploy: { ...keys.deploy, replicas: 2 } }]),
+    (await fc.sample(fc.noBias(service), { seed, numRuns: 4 })).map((keys, index) => [
+      `s${index}`,
+      { ...idle, ...keys, deploy: { ...keys.deploy, replicas: 2 } },
+    ]),
   );
   const names = Object.keys(services).map((name) => `shop_${name}`);
   const file = { file: `${stackFile}.data` };
@@ -136,9 +137,10 @@ export async function deployRandomWorkload(swarm: MigratingSwarm): Promise<Rando
   deploy();
 
   docker('network create local');
-  const containers = fc
-    .sample(container, { seed, numRuns: 4, unbiased: true })
-    .map((each, index) => ({ ...each, name: `c${index}` }));
+  const containers = (await fc.sample(fc.noBias(container), { seed, numRuns: 4 })).map((each, index) => ({
+    ...each,
+    name: `c${index}`,
+  }));
   for (const { name, flags, runs, writes } of containers) {
     docker(['run --detach --stop-signal SIGKILL --name', name, ...flags, 'ubuntu sleep infinity'].join(' '));
     if (writes) docker(`exec ${name} sh -c`, `echo ${name} >/written`);

@@ -107,7 +107,7 @@ export async function findSymptoms(
 /** @returns all findings of the first report that has this one. */
 async function untilFound(cluster: Cluster, finding: RegExp, failures: () => number): Promise<string> {
   let missed = 0;
-  for (const end = Date.now() + patienceMs; ; ) {
+  for (const end = Date.now() + patienceMs; ;) {
     const failed = failures();
     await sleep(lasting.pauseMs);
     const { verdict, findings } = await examine(cluster);

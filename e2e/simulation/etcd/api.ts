@@ -132,7 +132,7 @@ type WatchInput = AsyncIterable<{ requestUnion: { value: WatchCreateRequest } }>
 
 async function* watch(method: DescMethod, input: WatchInput, signal: AbortSignal): AsyncIterable<Message> {
   for await (const { requestUnion } of input) {
-    for (let request = requestUnion.value; ; ) {
+    for (let request = requestUnion.value; ;) {
       const response: Message & { header?: { revision: bigint } } = await call(method, request, signal);
       yield response;
       request = { ...request, startRevision: (response.header?.revision ?? 0n) + 1n };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { BlockList, SocketAddress } from 'node:net';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   addressFromBigInt,
   addressToBigInt,
@@ -26,18 +26,18 @@ const prefix = addressBytes.chain((bytes) =>
 /** An independent formatter: libuv's inet_ntop. */
 const independentText = (address: string): string => new SocketAddress({ address, family: 'ipv6' }).address;
 
-test('bytes are unchanged after formatting and parsing', () => {
-  fc.assert(fc.property(addressBytes, (bytes) => assert.deepEqual(parseAddress(formatAddress(bytes)), bytes)));
+test('bytes are unchanged after formatting and parsing', async () => {
+  await fc.assert(fc.property(addressBytes, (bytes) => assert.deepEqual(parseAddress(formatAddress(bytes)), bytes)));
 });
 
-test('addresses are unchanged after conversion to a number and back', () => {
-  fc.assert(
+test('addresses are unchanged after conversion to a number and back', async () => {
+  await fc.assert(
     fc.property(address, (text) => assert.equal(addressFromBigInt(addressToBigInt(text), familyOf(text)), text)),
   );
 });
 
-test('IPv6 addresses are formatted as in RFC 5952', () => {
-  fc.assert(
+test('IPv6 addresses are formatted as in RFC 5952', async () => {
+  await fc.assert(
     fc.property(ipv6Bytes.map(formatAddress), (text) => {
       const expected = independentText(text);
       // libuv also writes the obsolete IPv4-compatible addresses with dots.
@@ -50,8 +50,8 @@ test('IPv6 addresses are formatted as in RFC 5952', () => {
   assert.equal(normalizeAddress('0:0:0:0:0:0:0:0'), '::');
 });
 
-test('a prefix contains the same addresses as in BlockList of node:net', () => {
-  fc.assert(
+test('a prefix contains the same addresses as in BlockList of node:net', async () => {
+  await fc.assert(
     fc.property(prefix, address, (net, text) => {
       const list = new BlockList();
       list.addSubnet(net.network, net.length, net.family);
@@ -62,8 +62,8 @@ test('a prefix contains the same addresses as in BlockList of node:net', () => {
   );
 });
 
-test('a prefix includes its first and last address, but not their neighbours', () => {
-  fc.assert(
+test('a prefix includes its first and last address, but not their neighbours', async () => {
+  await fc.assert(
     fc.property(prefix, (net) => {
       const [first, last] = [addressToBigInt(net.network), addressToBigInt(net.broadcast)];
       assert.equal(last - first + 1n, net.size);
@@ -76,8 +76,8 @@ test('a prefix includes its first and last address, but not their neighbours', (
   );
 });
 
-test('two prefixes overlap if they have an address in common', () => {
-  fc.assert(
+test('two prefixes overlap if they have an address in common', async () => {
+  await fc.assert(
     fc.property(prefix, prefix, (a, b) => {
       assert.equal(a.overlaps(b), b.overlaps(a));
       const range = (net: Prefix) => [addressToBigInt(net.network), addressToBigInt(net.broadcast)] as const;
@@ -87,8 +87,8 @@ test('two prefixes overlap if they have an address in common', () => {
   );
 });
 
-test('a prefix can be parsed from its text, and its subnets cover it', () => {
-  fc.assert(
+test('a prefix can be parsed from its text, and its subnets cover it', async () => {
+  await fc.assert(
     fc.property(prefix, (net) => {
       assert.ok(Prefix.parse(net.toString()).equals(net));
       const length = Math.min(net.length + 2, net.family === 'ipv4' ? 32 : 128);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { challengeOf, segmentOf } from './segments.ts';
 
 const frameOf = (packet: Uint8Array): Buffer => Buffer.concat([Buffer.alloc(14), packet]);
@@ -29,14 +29,14 @@ test('a SYN loses its timestamp, and keeps its other options', () => {
   assert.equal(segmentOf(frameOf(syn))?.packet.subarray(40).toString('hex'), `020405b40402${'01'.repeat(11)}030307`);
 });
 
-test('no frame makes the reader throw', () => {
+test('no frame makes the reader throw', async () => {
   const { packet } = challengeOf({ source: 'fd00::1', sourcePort: 1, destination: 'fd00::2', destinationPort: 2 });
   const starts = fc.constantFrom(
     Buffer.alloc(0),
     packet.subarray(0, 7),
     Buffer.from([0x45, 0, 0, 40, 0, 0, 0, 0, 64, 6]),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(starts, fc.uint8Array({ maxLength: 80, size: 'max' }), (start, rest) => {
       const frame = frameOf(Buffer.concat([start, rest]));
       return (segmentOf(frame)?.packet.length ?? 0) <= frame.length;

@@ -62,7 +62,7 @@ export function segmentOf(frame: Uint8Array): Segment | undefined {
 /** RFC 9293 section 3.2, and RFC 7323 section 3. */
 function removeTimestamp(options: Buffer): void {
   const [END, NOTHING, TIMESTAMP] = [0, 1, 8];
-  for (let at = 0; at < options.length && options[at] !== END; ) {
+  for (let at = 0; at < options.length && options[at] !== END;) {
     const length = options[at] === NOTHING ? 1 : Math.max(2, options[at + 1] ?? 0);
     if (options[at] === TIMESTAMP) options.subarray(at, at + length).fill(NOTHING);
     at += length;

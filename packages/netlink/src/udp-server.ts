@@ -55,7 +55,7 @@ export class UdpServer implements Disposable {
         burst ??= handlers.beginBurst?.() ?? single;
         return burst(waiting);
       };
-      for (let hasMore = true; hasMore && !this.#isClosed && batchesInTurn < BATCHES_PER_TURN; )
+      for (let hasMore = true; hasMore && !this.#isClosed && batchesInTurn < BATCHES_PER_TURN;)
         hasMore = this.#answerWaiting(answer);
     });
   }

@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /**
- * The command that npm installs. With Node 24, the client runs in this process on any system, without a shell.
+ * The command that npm installs. With Node 26, the client runs in this process on any system, without a shell.
  * Debian 12's Node 18 has to understand this file.
  */
-const isTooOld = Number.parseInt(process.versions.node, 10) < 24;
+const isTooOld = Number.parseInt(process.versions.node, 10) < 26;
 const words = process.argv.slice(2);
 
 /** Leaves the command to `skein` beside this file, which finds the package's own Node, and has the daemon's flags for it. */
@@ -28,7 +28,7 @@ async function handOver() {
 if (process.platform === 'linux' && (isTooOld || words.some((word) => /^(daemon|lab|migrate)$/.test(word)))) {
   await handOver();
 } else if (isTooOld) {
-  console.error(`skein: needs Node 24 or newer, found ${process.versions.node}: install a newer Node`);
+  console.error(`skein: needs Node 26 or newer, found ${process.versions.node}: install a newer Node`);
   process.exitCode = 1;
 } else {
   await import('../dist/main.js');

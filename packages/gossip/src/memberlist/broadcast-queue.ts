@@ -99,9 +99,9 @@ export class BroadcastQueue {
         sent.push(broadcast);
         sentTier.push(tier);
       }
-      for (let index = misfits.length; index > 0; ) queue.push(misfits[--index] as Broadcast);
+      for (let index = misfits.length; index > 0;) queue.push(misfits[--index] as Broadcast);
     }
-    for (let index = sent.length; index > 0; )
+    for (let index = sent.length; index > 0;)
       this.#wasSent(sent[--index] as Broadcast, sentTier[index] as number, limit);
     return free;
   }

@@ -73,7 +73,7 @@ export class Prober {
     this.#isSuspectsTurn = !this.#isSuspectsTurn;
     const suspects = this.#isSuspectsTurn ? membership.suspects() : [];
     if (suspects.length > 0) return suspects[randomInteger(random, suspects.length)];
-    for (let refilled = false; ; ) {
+    for (let refilled = false; ;) {
       const member = this.#round.pop();
       if (member && member !== membership.self && isLiving(member)) return member;
       if (member) continue;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WireError } from '../wire/index.ts';
 import { type GossipMessage, protobufCodec } from './codec.ts';
 
@@ -49,8 +49,8 @@ const message = fc.oneof(
   of('compound', fc.array(bytes, { maxLength: 10 })),
 );
 
-test('gossip messages survive encoding and decoding', () => {
-  fc.assert(
+test('gossip messages survive encoding and decoding', async () => {
+  await fc.assert(
     fc.property(message, (value) => {
       assert.deepEqual(structuredClone(protobufCodec.decode(protobufCodec.encode(value))), structuredClone(value));
     }),
@@ -67,8 +67,8 @@ test('the bytes of a network event follow the field table', () => {
   assert.equal(Buffer.from(bytesOf).toString('hex'), '0801120d080110ac021a02616222026e31');
 });
 
-test('the decoder throws only WireErrors, whatever the input', () => {
-  fc.assert(
+test('the decoder throws only WireErrors, whatever the input', async () => {
+  await fc.assert(
     fc.property(fc.nat(8), fc.uint8Array({ maxLength: 120 }), (type, data) => {
       for (const input of [data, Buffer.concat([Buffer.of(8, type, 0x12, data.length), data])]) {
         try {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Memberlist } from '../memberlist/index.ts';
 import { type GossipMessage, protobufCodec } from '../networkdb/codec.ts';
 import type { NetworkDB, NetworkDBOptions, TableChange } from '../networkdb/index.ts';
@@ -83,7 +83,7 @@ test('after random writes, loss and reordering, all nodes of a network have the 
     wait: fc.nat(400),
   });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.noShrink(fc.nat(1_000_000)),
       fc.array(step, { minLength: 5, maxLength: 25 }),
       async (seed, steps) => {
@@ -216,7 +216,9 @@ test('a daemon that restarts without bootstrap addresses is found by the peers t
     void life.db.joinNetwork('net');
     life.db.createEntry(TABLE, 'net', name, Buffer.from(name));
     await cluster.clock.advance(4 * SECOND);
-    for (const { db } of [observer, life]) assert.equal(contents(db, 'net'), `${name}=${name} by ${life.db.nodeName}`);
+    const expected = `${name}=${name} by ${life.db.nodeName}`;
+    assert.equal(contents(observer.db, 'net'), expected);
+    assert.equal(contents(life.db, 'net'), expected);
     assert.ok(life.db.peers().some((peer) => peer.name === observer.db.nodeName && peer.state === 'alive'));
   }
 });

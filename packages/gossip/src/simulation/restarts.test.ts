@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SimulatedCluster } from './index.ts';
 
 /** A process that ends soon after its start, such as a keeper that a starting daemon kills. */
@@ -12,7 +12,7 @@ const shortLife = fc.record({
 });
 
 test('after several quick restarts, only the last name lives at the address', async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.noShrink(fc.nat(1_000)),
     fc.array(shortLife, { minLength: 1, maxLength: 3 }),
     async (seed, lives) => {
@@ -58,7 +58,7 @@ test('after several quick restarts, only the last name lives at the address', as
 
 // The daemon keeps the records of its former life for a minute. A node that joins later loses its peers' containers.
 test('a node that finds no bootstrap address joins soon after one starts', async () => {
-  const property = fc.asyncProperty(fc.nat(90_000), async (lateMs) => {
+  const property = fc.property(fc.nat(90_000), async (lateMs) => {
     await using cluster = new SimulatedCluster(1, 'bytes');
     const { db } = await cluster.add(1);
     void db.bootstrap([cluster.addressOf(0).host]);

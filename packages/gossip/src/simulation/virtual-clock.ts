@@ -68,7 +68,7 @@ export class VirtualClock implements Clock {
 
   /** Advances in steps until the condition holds. Returns false if it does not within `limit` ms. */
   async until(condition: () => boolean, limit: number, step = 1_000): Promise<boolean> {
-    for (const end = this.#now + limit; this.#now < end; ) {
+    for (const end = this.#now + limit; this.#now < end;) {
       if (condition()) return true;
       await this.advance(step);
     }

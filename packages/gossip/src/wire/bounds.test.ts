@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { create, toBinary } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { protobufCodec } from '../networkdb/codec.ts';
 import { GossipMessageSchema } from '../networkdb/gen/networkdb_pb.js';
 import { decrypt } from './crypt.ts';
@@ -53,9 +53,9 @@ function survives(bytes: Uint8Array): void {
 }
 
 /** Runs `action` and checks how much processor time and memory it took. */
-function bounded(action: () => void): void {
+async function bounded(action: () => Promise<void> | void): Promise<void> {
   const before = { time: process.cpuUsage(), memory: process.memoryUsage().rss };
-  action();
+  await action();
   const { user, system } = process.cpuUsage(before.time);
   const took = (user + system) / 1000;
   const grew = process.memoryUsage().rss - before.memory;
@@ -63,17 +63,17 @@ function bounded(action: () => void): void {
   assert.ok(grew < mostMemory, `${grew} bytes`);
 }
 
-test("every truncated prefix of dockerd's messages is decoded or refused", () => {
-  bounded(() => {
+test("every truncated prefix of dockerd's messages is decoded or refused", async () => {
+  await bounded(() => {
     for (const sample of samples) for (let end = 0; end < sample.length; end++) survives(sample.subarray(0, end));
   });
 });
 
-test("dockerd's messages with changed, repeated and missing bytes are decoded or refused", () => {
+test("dockerd's messages with changed, repeated and missing bytes are decoded or refused", async () => {
   const sample = fc.constantFrom(...samples);
   const edit = fc.record({ at: fc.nat(2_000), with: fc.uint8Array({ maxLength: 6 }), skip: fc.nat(6) });
-  bounded(() => {
-    fc.assert(
+  await bounded(async () => {
+    await fc.assert(
       fc.property(sample, fc.array(edit, { minLength: 1, maxLength: 4 }), (original, edits) => {
         let bytes = Buffer.from(original);
         for (const { at, with: insert, skip } of edits) {
@@ -87,9 +87,9 @@ test("dockerd's messages with changed, repeated and missing bytes are decoded or
   });
 });
 
-test('a length beyond the end of the input allocates no memory', () => {
+test('a length beyond the end of the input allocates no memory', async () => {
   const huge = ['df7fffffff', 'dd7fffffff', 'c6ffffffff', 'dbffffffff', 'deffff', 'dcffff'];
-  bounded(() => {
+  await bounded(() => {
     for (const hex of huge) {
       for (const prefix of ['', '06', '08', '09', '0d', '00', '81a3427566', '81a15e', '0983a3427566'])
         survives(Buffer.from(prefix + hex, 'hex'));
@@ -106,8 +106,8 @@ test('a length beyond the end of the input allocates no memory', () => {
   });
 });
 
-test('decompression bombs, deeply nested msgpack and nested compression are refused', () => {
-  bounded(() => {
+test('decompression bombs, deeply nested msgpack and nested compression are refused', async () => {
+  await bounded(() => {
     assert.throws(() => decompress(compress(new Uint8Array(MAX_DECOMPRESSED + 1)), MAX_DECOMPRESSED), {
       code: 'too-large',
     });
@@ -128,13 +128,13 @@ test('decompression bombs, deeply nested msgpack and nested compression are refu
   });
 });
 
-test('a message of millions of empty parts is refused before it fills the memory', () => {
+test('a message of millions of empty parts is refused before it fills the memory', async () => {
   const nodes = new Writer();
   nodes.byte(MessageType.pushPull);
   const count = 30_000_000;
   pushPullHeader.encode({ nodes: count, userStateLen: 0, join: false }, nodes);
   const pushPull = Buffer.concat([nodes.finish(), Buffer.alloc(count, 0x80)]);
-  bounded(() => assert.throws(() => decodeStreamMessage(pushPull), { code: 'too-large' }));
+  await bounded(() => assert.throws(() => decodeStreamMessage(pushPull), { code: 'too-large' }));
   // An empty field, repeated: networks of a push/pull, parts of a compound, unknown fields.
   for (const [type, field] of [
     [3, 0x12],
@@ -143,7 +143,7 @@ test('a message of millions of empty parts is refused before it fills the memory
   ] as const) {
     const data = Buffer.alloc(count, Buffer.of(field, 0));
     const message = toBinary(GossipMessageSchema, create(GossipMessageSchema, { type, data }));
-    bounded(() => assert.throws(() => protobufCodec.decode(message), { code: 'too-large' }));
+    await bounded(() => assert.throws(() => protobufCodec.decode(message), { code: 'too-large' }));
   }
 });
 

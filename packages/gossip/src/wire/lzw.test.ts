@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WireError } from './errors.ts';
 import { compress, decompress } from './lzw.ts';
 
@@ -14,11 +14,11 @@ function pack(codes: readonly { code: number; width: number }[]): Uint8Array {
   });
 }
 
-test('compressed data decompresses to the original', () => {
+test('compressed data decompresses to the original', async () => {
   const repetitive = fc
     .array(fc.integer({ min: 0, max: 3 }), { maxLength: 20_000, size: 'max' })
     .map((items) => Uint8Array.from(items));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array({ maxLength: 10_000, size: 'max' }), repetitive), (bytes) => {
       assert.ok(Buffer.from(bytes).equals(decompress(compress(bytes), LIMIT)));
     }),
@@ -51,8 +51,8 @@ test('unknown codes, missing ends and bombs are refused', () => {
   assert.throws(() => decompress(compress(new Uint8Array(100_000)), 99_999), code('too-large'));
 });
 
-test('the decoder throws only WireErrors, whatever the input', () => {
-  fc.assert(
+test('the decoder throws only WireErrors, whatever the input', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 500 }), (bytes) => {
       try {
         decompress(bytes, 1_000);

@@ -65,7 +65,7 @@ export function decompress(input: Uint8Array, limit: number): Uint8Array {
       grown.set(output.subarray(0, length));
       output = grown;
     }
-    for (let index = depth; index > 0; ) output[length++] = stack[--index] as number;
+    for (let index = depth; index > 0;) output[length++] = stack[--index] as number;
     if (last !== NONE) {
       suffix[high] = walk;
       prefix[high] = last;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decode, encode } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WireError } from './errors.ts';
 import { field, Reader, struct, Writer } from './msgpack.ts';
 
@@ -31,15 +31,15 @@ function bytesOf(value: Parameters<typeof sample.encode>[0]): Uint8Array {
 }
 const plain = <T extends object>(value: T): T => structuredClone(value);
 
-test('structs survive encoding and decoding', () => {
-  fc.assert(
+test('structs survive encoding and decoding', async () => {
+  await fc.assert(
     fc.property(values, (value) => assert.deepEqual(plain(sample.decode(new Reader(bytesOf(value)))), plain(value))),
     { numRuns: 200 },
   );
 });
 
-test('another msgpack decoder reads our output, in which strings and bytes are both raw', () => {
-  fc.assert(
+test('another msgpack decoder reads our output, in which strings and bytes are both raw', async () => {
+  await fc.assert(
     fc.property(values, (value) => {
       const read = decode(bytesOf(value), {
         rawStrings: true,
@@ -57,7 +57,7 @@ test('another msgpack decoder reads our output, in which strings and bytes are b
   );
 });
 
-test('the output of another encoder is decoded: bin, str8, all integer widths, any key order, unknown fields', () => {
+test('the output of another encoder is decoded: bin, str8, all integer widths, any key order, unknown fields', async () => {
   const extra = fc.anything({ maxDepth: 3, withBigInt: false, withNullPrototype: false }).filter((value) => {
     try {
       encode(value);
@@ -66,7 +66,7 @@ test('the output of another encoder is decoded: bin, str8, all integer widths, a
       return false;
     }
   });
-  fc.assert(
+  await fc.assert(
     fc.property(values, extra, (value, unknown) => {
       const { seqNo, port, state, node, addr, nack, source } = value;
       const bytes = encode({
@@ -102,8 +102,8 @@ test('a ping is encoded byte for byte as in Go', () => {
   assert.equal(Buffer.from(writer.finish()).toString('hex'), '82a55365714e6fcd012ca44e6f6465a26162');
 });
 
-test('the decoder throws only WireErrors, whatever the input', () => {
-  fc.assert(
+test('the decoder throws only WireErrors, whatever the input', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       try {
         sample.decode(new Reader(bytes));

@@ -3,7 +3,7 @@ import { createCipheriv } from 'node:crypto';
 import { SocketAddress } from 'node:net';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { systemRandom } from '../runtime/index.ts';
 import { ipFromBytes, ipToBytes, parseAddress } from './address.ts';
 import { decrypt, encrypt } from './crypt.ts';
@@ -60,8 +60,8 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: fc.constant('user' as const), body: bytes }),
 );
 
-test('packets survive encoding and decoding: plain and encrypted, with one message or many', () => {
-  fc.assert(
+test('packets survive encoding and decoding: plain and encrypted, with one message or many', async () => {
+  await fc.assert(
     fc.property(
       fc.array(message, { minLength: 1, maxLength: 12 }),
       fc.constantFrom(plainRing, ring),
@@ -139,8 +139,8 @@ const streamMessage: fc.Arbitrary<StreamMessage> = fc.oneof(
   fc.record({ type: fc.constant('error' as const), body: fc.record({ error: fc.string() }) }),
 );
 
-test('frames survive encoding and decoding, and their five header bytes are authenticated', () => {
-  fc.assert(
+test('frames survive encoding and decoding, and their five header bytes are authenticated', async () => {
+  await fc.assert(
     fc.property(streamMessage, (value) => {
       assert.deepEqual(plain(decodeStreamMessage(encodeFrame(value, plainRing, systemRandom))), plain(value));
       const frame = encodeFrame(value, ring, systemRandom);
@@ -158,14 +158,14 @@ test('unencrypted and oversized streams are refused if keys are set', () => {
   assert.throws(() => frameLength(Buffer.of(10, 0xff, 0, 0, 0)), { code: 'too-large' });
 });
 
-test('the decoders throw only WireErrors, whatever the packet or frame', () => {
+test('the decoders throw only WireErrors, whatever the packet or frame', async () => {
   const decoders = [
     (input: Uint8Array) => decodePacket(input, plainRing),
     (input: Uint8Array) => decodePacket(input, ring),
     (input: Uint8Array) => decodeStreamMessage(input),
   ];
   const type = fc.constantFrom(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 244);
-  fc.assert(
+  await fc.assert(
     fc.property(type, fc.uint8Array({ maxLength: 200 }), (first, rest) => {
       for (const decoder of decoders) {
         try {
@@ -179,11 +179,11 @@ test('the decoders throw only WireErrors, whatever the packet or frame', () => {
   );
 });
 
-test('IPv4 addresses have four bytes, mapped addresses become IPv4, and IPv6 is returned in its shortest form', () => {
+test('IPv4 addresses have four bytes, mapped addresses become IPv4, and IPv6 is returned in its shortest form', async () => {
   assert.deepEqual([...ipToBytes('10.1.2.3')], [10, 1, 2, 3]);
   assert.equal(ipFromBytes(ipToBytes('::ffff:10.1.2.3')), '10.1.2.3');
-  fc.assert(fc.property(fc.ipV4(), (ip) => assert.equal(ipFromBytes(ipToBytes(ip)), ip)));
-  fc.assert(
+  await fc.assert(fc.property(fc.ipV4(), (ip) => assert.equal(ipFromBytes(ipToBytes(ip)), ip)));
+  await fc.assert(
     fc.property(fc.ipV6(), (ip) => {
       const read = ipFromBytes(ipToBytes(ip));
       const short = new SocketAddress({ address: ip, family: 'ipv6' }).address;

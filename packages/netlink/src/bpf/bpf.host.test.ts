@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { attachTcx, detachTcx, NetworkNamespace, TCX_DROP, TCX_NEXT, type TcxTarget, tcxPrograms } from '../index.ts';
 import { RouteSocket } from '../route/route-socket.ts';
 import { udpSocketIn } from '../sockets.ts';
@@ -165,9 +165,9 @@ for (const way of ways) {
   });
 }
 
-test('files that are not BPF objects are refused with an explanation', () => {
+test('files that are not BPF objects are refused with an explanation', async () => {
   const good = compile('whole', source);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(good.length), (bytes, offset) => {
       const broken = Buffer.from(good);
       broken.set(bytes.subarray(0, Math.max(0, broken.length - offset)), Math.min(offset, broken.length));

@@ -40,7 +40,7 @@ export class KernelFunctions implements Disposable {
 }
 
 function openTypesOf(module: string): number | undefined {
-  for (let id = 0; ; ) {
+  for (let id = 0; ;) {
     const { error, answer } = attempt(commands.btfNextId, { id });
     if (hasCode(error, 'ENOENT')) return undefined;
     if (error !== undefined) throw error;

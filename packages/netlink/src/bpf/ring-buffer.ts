@@ -57,7 +57,7 @@ export class BpfRingBuffer implements Disposable {
     const size = BigInt(this.#data.length / 2);
     const end = Atomics.load(this.#written, 0);
     const records: Uint8Array[] = [];
-    for (let position = Atomics.load(this.#read, 0); position < end; ) {
+    for (let position = Atomics.load(this.#read, 0); position < end;) {
       const start = Number(position % size);
       const header = Atomics.load(new Uint32Array(this.#data.buffer, this.#data.byteOffset + start, 1), 0);
       if (header & BUSY) break;

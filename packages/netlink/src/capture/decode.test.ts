@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeFrame } from './decode.ts';
 
 const hex = (text: string): Uint8Array => Buffer.from(text.replaceAll(/\s/g, ''), 'hex');
@@ -74,9 +74,11 @@ test('a truncated frame is decoded as far as possible', () => {
   }
 });
 
-test('decoding never throws, whatever the bytes', () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (garbage) => void decodeFrame(garbage)));
+test('decoding never throws, whatever the bytes', async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (garbage) => void decodeFrame(garbage)));
   // A valid start lets random bytes reach the inner decoders.
   const start = outer.subarray(0, 50);
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (tail) => void decodeFrame(Buffer.concat([start, tail]))));
+  await fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 100 }), (tail) => void decodeFrame(Buffer.concat([start, tail]))),
+  );
 });

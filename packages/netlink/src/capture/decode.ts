@@ -111,7 +111,7 @@ export function decodeFrame(frame: Uint8Array, options: { vxlanPort?: number } =
   const context = { vxlanPort: options.vxlanPort ?? VXLAN_PORT };
   const layers: Layer[] = [];
   let bytes = frame;
-  for (let decode: Decoder | undefined = ethernet; bytes.length > 0; ) {
+  for (let decode: Decoder | undefined = ethernet; bytes.length > 0;) {
     const step: { layer: Layer; next?: Decoder | undefined; rest: Uint8Array } = decodeOne(decode, bytes, context);
     layers.push(step.layer);
     decode = step.next;

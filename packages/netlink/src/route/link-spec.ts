@@ -193,14 +193,7 @@ export interface WireguardSpec extends CommonSpec {
 }
 
 export type LinkSpec =
-  | BridgeSpec
-  | VethSpec
-  | VxlanSpec
-  | MacvlanSpec
-  | IpvlanSpec
-  | VlanSpec
-  | DummySpec
-  | WireguardSpec;
+  BridgeSpec | VethSpec | VxlanSpec | MacvlanSpec | IpvlanSpec | VlanSpec | DummySpec | WireguardSpec;
 
 /** Changes to a link. Omitted properties keep their values. */
 export interface LinkChanges {

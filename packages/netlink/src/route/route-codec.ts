@@ -56,7 +56,7 @@ const multipath: Codec<NextHop[]> = {
     ),
   decode: (payload) => {
     const hops: NextHop[] = [];
-    for (let offset = 0; offset + rtnexthop.size <= payload.length; ) {
+    for (let offset = 0; offset + rtnexthop.size <= payload.length;) {
       const { length, index, hops: extra } = rtnexthop.decode(payload.subarray(offset));
       const inner = nextHopAttributes.decode(payload.subarray(offset + rtnexthop.size, offset + length));
       hops.push({ index, weight: extra + 1, gateway: inner.gateway ?? inner.via });

@@ -132,7 +132,7 @@ export function encodeAttribute(type: number, payload: Uint8Array, isNested = fa
 export function splitAttributes(payload: Uint8Array): { type: number; payload: Uint8Array }[] {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.length);
   const found: { type: number; payload: Uint8Array }[] = [];
-  for (let offset = 0; offset + HEADER <= payload.length; ) {
+  for (let offset = 0; offset + HEADER <= payload.length;) {
     const length = view.getUint16(offset, littleEndian);
     if (length < HEADER || offset + length > payload.length) {
       throw new WireFormatError(`attribute at ${offset} claims ${length} of ${payload.length - offset} bytes`);

@@ -49,7 +49,7 @@ export function encodeMessage(message: Message): Uint8Array {
 /** Splits a datagram. Payloads are views of `datagram`. @throws WireFormatError for an impossible length. */
 export function decodeMessages(datagram: Uint8Array): Message[] {
   const messages: Message[] = [];
-  for (let offset = 0; offset + nlmsghdr.size <= datagram.length; ) {
+  for (let offset = 0; offset + nlmsghdr.size <= datagram.length;) {
     const { length, ...header } = nlmsghdr.decode(datagram.subarray(offset));
     if (length < nlmsghdr.size || offset + length > datagram.length) {
       throw new WireFormatError(`message at ${offset} claims ${length} of ${datagram.length - offset} bytes`);

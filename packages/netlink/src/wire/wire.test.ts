@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatAddress } from '../ip.ts';
 import { formatMac, parseMac } from '../mac.ts';
 import {
@@ -72,8 +72,8 @@ const values = fc.record(
   { requiredKeys: [] },
 );
 
-test('a struct is unchanged after encoding and decoding', () => {
-  fc.assert(
+test('a struct is unchanged after encoding and decoding', async () => {
+  await fc.assert(
     fc.property(everyFieldValue, (value) => {
       const encoded = everyField.encode(value);
       assert.equal(encoded.length, everyField.size);
@@ -89,8 +89,8 @@ test('a struct has the layout of the C header in host byte order', { skip: !litt
   assert.throws(() => ndmsg.decode(encoded.subarray(1)), RangeError);
 });
 
-test('any combination of attributes is unchanged after encoding and decoding', () => {
-  fc.assert(
+test('any combination of attributes is unchanged after encoding and decoding', async () => {
+  await fc.assert(
     fc.property(values, (value) => {
       const encoded = table.encode(value);
       assert.equal(encoded.length % 4, 0);
@@ -119,8 +119,8 @@ test('unknown attributes are skipped', () => {
   assert.deepEqual(table.decode(encoded), { word: 7 });
 });
 
-test('splitting random bytes into attributes ends and never reads beyond them', () => {
-  fc.assert(
+test('splitting random bytes into attributes ends and never reads beyond them', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (garbage) => {
       try {
         const total = splitAttributes(garbage).reduce((sum, { payload }) => sum + 4 + payload.length, 0);
@@ -144,8 +144,8 @@ const message = fc.record({
   payload: fc.uint8Array({ maxLength: 60 }),
 });
 
-test('a datagram is split into the messages that it was made of', () => {
-  fc.assert(
+test('a datagram is split into the messages that it was made of', async () => {
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 5 }), (messages) => {
       const datagram = Buffer.concat(messages.map(encodeMessage));
       const decoded = decodeMessages(datagram).map((each) => ({ ...each, payload: Uint8Array.from(each.payload) }));
@@ -157,8 +157,8 @@ test('a datagram is split into the messages that it was made of', () => {
   );
 });
 
-test('splitting random bytes into messages ends and never reads beyond them', () => {
-  fc.assert(
+test('splitting random bytes into messages ends and never reads beyond them', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (garbage) => {
       try {
         decodeMessages(garbage);
@@ -192,8 +192,8 @@ test('the end of a dump may have an error', () => {
   assert.deepEqual(of(s32.encode(-95)), { errno: 95 });
 });
 
-test('MAC addresses are parsed with colons or dashes, and formatted with colons', () => {
-  fc.assert(fc.property(octets(6), (raw) => assert.deepEqual(parseMac(formatMac(raw)), raw)));
+test('MAC addresses are parsed with colons or dashes, and formatted with colons', async () => {
+  await fc.assert(fc.property(octets(6), (raw) => assert.deepEqual(parseMac(formatMac(raw)), raw)));
   assert.equal(formatMac(parseMac('02-42-AC-11-00-02')), '02:42:ac:11:00:02');
   for (const bad of ['', '02:42:ac:11:00', '02:42:ac:11:00:0g', '0242.ac11.0002']) {
     assert.throws(() => parseMac(bad), TypeError, bad);

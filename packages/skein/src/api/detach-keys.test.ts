@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { detachFilter, parseDetachKeys } from './detach-keys.ts';
 
 async function through(chunks: readonly string[], keys = ''): Promise<{ passed: string; detached: boolean }> {
@@ -24,7 +24,7 @@ describe('detach keys', () => {
 
   it('leave all other input intact', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.string({ unit: fc.constantFrom('a', '\x10'), maxLength: 5 }), { maxLength: 5 }),
         async (chunks) => {
           assert.deepEqual(await through(chunks), { passed: chunks.join(''), detached: false });

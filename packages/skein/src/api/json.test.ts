@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { jsonText } from '../base/index.ts';
 import { member, parse } from './json.ts';
 import { syntaxError } from './json-errors.ts';
@@ -11,14 +11,14 @@ describe('JSON as in Go', () => {
       assert.throws(() => parse(text), { code: 'InvalidArgument', message: /JSON/ }, text);
   });
 
-  it('reads back whatever it writes, including every digit of 64-bit integers', () => {
+  it('reads back whatever it writes, including every digit of 64-bit integers', async () => {
     assert.equal(jsonText({ timeNano: 1_795_477_847_866_535_383n }), '{"timeNano":1795477847866535383}');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: 2n ** 53n, max: 2n ** 63n - 1n }), (value) => {
         assert.deepEqual(parse(jsonText([value])), [value]);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const text = JSON.stringify(value);
         assert.equal(

@@ -36,7 +36,7 @@ function raw(
   return new Promise((resolve, reject) => {
     const socket = connect(socketPath);
     let received = Buffer.alloc(0);
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       then?.(socket, received);
     });
@@ -347,7 +347,7 @@ describe('attached sessions', () => {
     const head = upgrade(id, body).slice(0, -body.length);
     const socket = connect(engine.socketPath);
     const received: Buffer[] = [];
-    socket.on('data', (chunk) => received.push(chunk));
+    socket.on('data', (chunk: Buffer) => received.push(chunk));
     socket.write(head);
     await delay(30);
     socket.write(body.slice(0, 5));

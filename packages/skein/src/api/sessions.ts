@@ -64,7 +64,7 @@ function splitAt(data: Buffer, length: number): Split | undefined {
 /** Decodes a chunked body (RFC 9112, 7.1). @returns undefined if it is incomplete. @throws SkeinError InvalidArgument. */
 export function splitChunks(data: Buffer): Split | undefined {
   const chunks: Buffer[] = [];
-  for (let start = 0; ; ) {
+  for (let start = 0; ;) {
     const lineEnd = data.indexOf('\r\n', start);
     if (lineEnd < 0) return undefined;
     const digits = /^([0-9a-f]{1,8})[ \t]*(?:;|$)/i.exec(data.toString('latin1', start, lineEnd))?.[1];

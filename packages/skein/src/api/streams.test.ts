@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
 import { describe, it } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { joinSession } from './routes/session.ts';
 import { copyOutput, frame, outputType, write } from './streams.ts';
 
 describe('frames', () => {
-  it('precede any chunk with its stream and length', () => {
-    fc.assert(
+  it('precede any chunk with its stream and length', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom('stdin' as const, 'stdout' as const, 'stderr' as const),
         fc.uint8Array(),

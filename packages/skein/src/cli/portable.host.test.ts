@@ -83,7 +83,7 @@ test('on Windows, a stack file is read, and a context leads to ssh', () => {
 
 test('elsewhere than on Linux, the daemon and an old Node get an explanation', () => {
   assert.match(skein(system('darwin'), 'daemon'), /^1 skein daemon acts on this machine, and needs Linux/);
-  assert.match(skein(`${system('darwin')} ${oldNode}`, 'ps'), /^1 skein: needs Node 24 or newer, found 18\.20\.4/);
+  assert.match(skein(`${system('darwin')} ${oldNode}`, 'ps'), /^1 skein: needs Node 26 or newer, found 18\.20\.4/);
 });
 
 test("on Linux, the daemon's command replaces the launcher, with the flags for Node", () => {

@@ -1,7 +1,7 @@
 /** The Compose specification in a swarm. e2e/core/compose-files.test.ts compares the reading with `docker compose`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CommandError } from '../base/command-error.ts';
 import { parseDotenv } from './read/dotenv.ts';
 import type { LoadOptions } from './read/reading.ts';
@@ -268,9 +268,9 @@ test("an override's 0.0.0.0 replaces a port without an address", async () => {
 
 const awkward = fc.string({ unit: fc.constantFrom(...'$${}:-+?"\'\\# =\nAa') });
 
-test('any text survives quoting, and no text crashes the parsers', () => {
+test('any text survives quoting, and no text crashes the parsers', async () => {
   const nothing = () => undefined;
-  fc.assert(
+  await fc.assert(
     fc.property(awkward, (text) => {
       assert.equal(expand(text.split('$').join('$$'), nothing), text);
       assert.equal(parseDotenv(`A="${text.replace(/["\\$]/g, '\\$&')}" # c`, nothing, assert.fail).get('A'), text);

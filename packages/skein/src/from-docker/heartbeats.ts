@@ -84,7 +84,7 @@ export async function runHeartbeats(): Promise<never> {
     return false;
   };
   void keepSessions(order);
-  for (let deadline = performance.now() + lifetimeMinutes * 60_000; performance.now() < deadline; ) {
+  for (let deadline = performance.now() + lifetimeMinutes * 60_000; performance.now() < deadline;) {
     if (await waitUntil(isReplaced, lockCheckMs)) break;
     if (isHostLocked()) deadline = performance.now() + lifetimeMinutes * 60_000;
   }

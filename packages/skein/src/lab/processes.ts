@@ -37,7 +37,7 @@ export function labProcesses(lab: string, cgroup: string): Set<number> {
     const members = read(join(directory, 'cgroup.procs')).split('\n').filter(Boolean).map(Number);
     for (const pid of members) if (pid !== process.pid) found.add(pid);
   }
-  for (let grew = true; grew; ) {
+  for (let grew = true; grew;) {
     grew = false;
     for (const pid of pids) {
       if (found.has(pid) || pid === process.pid || !found.has(parentOf(pid))) continue;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { jsonText, SkeinError } from '../../base/index.ts';
 import { ClusterSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { parse } from '../json.ts';
@@ -176,8 +176,8 @@ const spec = fc
 const asSent = (value: unknown): unknown => parse(jsonText(value));
 
 describe("Docker's JSON and swarmkit's messages", () => {
-  it('preserve every member of a service spec in both directions', () => {
-    fc.assert(
+  it('preserve every member of a service spec in both directions', async () => {
+    await fc.assert(
       fc.property(spec, (json) => {
         assert.deepEqual(asSent(serviceSpec.encode(serviceSpec.decode(asSent(json), 'ServiceSpec'))), asSent(json));
       }),
@@ -185,10 +185,10 @@ describe("Docker's JSON and swarmkit's messages", () => {
     );
   });
 
-  it('preserve every member of secret, config and node specs', () => {
+  it('preserve every member of secret, config and node specs', async () => {
     const common = { Name: word, Labels: labels };
     const same = (shown: unknown, json: unknown): void => assert.deepEqual(asSent(shown), asSent(json));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ ...common, Data: fc.constant('aGVsbG8='), Templating: driver }), (json) => {
         same(configSpec.encode(configSpec.decode(json, 'ConfigSpec')), json);
         const { Data: _secret, ...shown } = json;
@@ -197,7 +197,7 @@ describe("Docker's JSON and swarmkit's messages", () => {
     );
     const role = fc.constantFrom('worker', 'manager');
     const availability = fc.constantFrom('active', 'pause', 'drain');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ ...common, Role: role, Availability: availability }), (json) =>
         same(nodeSpec.encode(nodeSpec.decode(json, 'NodeSpec')), json),
       ),
@@ -219,8 +219,8 @@ describe("Docker's JSON and swarmkit's messages", () => {
     }
   });
 
-  it('read times to the nanosecond and print them as Go does', () => {
-    fc.assert(
+  it('read times to the nanosecond and print them as Go does', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 4_000_000_000 }), fc.nat(999_999_999), (seconds, nanos) => {
         const printed = formatTime({ $typeName: 'google.protobuf.Timestamp', seconds: BigInt(seconds), nanos });
         const read = time.decode(printed, 'T');

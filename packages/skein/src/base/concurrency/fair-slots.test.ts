@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FairSlots, type Release } from './fair-slots.ts';
 
 test('an owner may use all slots until another needs one, and then loses its oldest', () => {
@@ -20,9 +20,9 @@ test('an owner may use all slots until another needs one, and then loses its old
   assert.ok(take('b', 'b3'), 'a free slot is for anybody');
 });
 
-test('the limit holds whatever happens, and an owner without a slot always gets one', () => {
+test('the limit holds whatever happens, and an owner without a slot always gets one', async () => {
   const step = fc.record({ owner: fc.nat(5), isTake: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const slots = new FairSlots<number>(8);
       const held = new Map<symbol, { owner: number; release: Release }>();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { requestedCdiNames } from './devices.ts';
 import { allowancePlugins, hostAccessOf, refusedDevice, requireAllowed } from './host-access.ts';
 
@@ -30,9 +30,9 @@ test('an invalid label is refused with its value and an example', () => {
     assert.throws(() => access(text), /invalid skein.devices ".*": .*; use a list such as/, text);
 });
 
-test('no text leads out of an allowed directory', () => {
+test('no text leads out of an allowed directory', async () => {
   const parts = fc.array(fc.constantFrom('/', '..', '.', 'dev', 'dri', ':', ',', ' ', 'rw'), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(parts, (rest) => {
       let found: ReturnType<typeof access>;
       try {

@@ -205,8 +205,7 @@ type CpuStats = Sparse<{
 }>;
 
 type BlockCounter =
-  | `io_${'service_bytes' | 'serviced' | 'queue' | 'service_time' | 'wait_time' | 'merged' | 'time'}`
-  | 'sectors';
+  `io_${'service_bytes' | 'serviced' | 'queue' | 'service_time' | 'wait_time' | 'merged' | 'time'}` | 'sectors';
 
 export type ContainerStats = Sparse<{
   id: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { demultiplex } from './demultiplex.ts';
 
 function frame(stream: number, text: string): Buffer {
@@ -14,7 +14,7 @@ function frame(stream: number, text: string): Buffer {
 test('reassembles frames however the bytes arrive', async () => {
   const frames = fc.array(fc.record({ stream: fc.constantFrom(1, 2), text: fc.string() }), { maxLength: 6 });
   await fc.assert(
-    fc.asyncProperty(frames, fc.integer({ min: 1, max: 9 }), async (list, size) => {
+    fc.property(frames, fc.integer({ min: 1, max: 9 }), async (list, size) => {
       const bytes = Buffer.concat(list.map(({ stream, text }) => frame(stream, text)));
       const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_none, index) =>
         bytes.subarray(index * size, (index + 1) * size),

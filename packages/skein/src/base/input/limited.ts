@@ -54,7 +54,7 @@ export function readLimited(path: string, limit: InputLimit): Buffer {
   if (size > limit.bytes) throw new TooLarge(path, limit, size);
   // A pipe or a device has the size 0, and a file may grow. The byte beyond the limit shows an excess.
   let buffer = Buffer.allocUnsafe(Math.min(size || chunkBytes, limit.bytes) + 1);
-  for (let length = 0; length <= limit.bytes; ) {
+  for (let length = 0; length <= limit.bytes;) {
     if (length === buffer.length) buffer = Buffer.concat([buffer], Math.min(4 * length, limit.bytes + 1));
     const count = readSync(file, buffer, length, buffer.length - length, null);
     if (count === 0) return buffer.subarray(0, length);

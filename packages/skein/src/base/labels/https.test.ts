@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { coversDomain, readRoutes } from './https.ts';
 
 test('items become names, paths and ports in one spelling', () => {
@@ -38,10 +38,10 @@ test('each mistake is named with its remedy', () => {
     assert.match(readRoutes(value).problems.join(), problem, value);
 });
 
-test('no text leads to a route with syntax of a Caddyfile, and each route reads back as itself', () => {
+test('no text leads to a route with syntax of a Caddyfile, and each route reads back as itself', async () => {
   const piece = fc.constantFrom(...'a B 1 - . / * { } " ` # $ @ \\ % ü ｛ ． , :'.split(' '), ' ', '\n', '.example');
   const text = fc.array(piece, { maxLength: 4 }).map((pieces) => pieces.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, (host, path, rest) => {
       for (const route of readRoutes(`${host}a.example${path}:80${rest}`).routes) {
         assert.match(route.name + route.path, /^(\*\.)?[a-z\d.-]+[\w/.~-]*$/);

@@ -4,15 +4,7 @@ export type Labels = Readonly<Record<string, string>>;
 
 /** A kind of object with labels. `container` is a service's, and `containerd` is an object that the API does not show. */
 export type Holder =
-  | 'service'
-  | 'container'
-  | 'standalone'
-  | 'network'
-  | 'volume'
-  | 'node'
-  | 'secret'
-  | 'config'
-  | 'containerd';
+  'service' | 'container' | 'standalone' | 'network' | 'volume' | 'node' | 'secret' | 'config' | 'containerd';
 
 /** A row of the table. Its texts are Markdown for docs/reference/labels.md. */
 export interface Label {

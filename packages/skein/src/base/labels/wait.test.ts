@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseWait } from './wait.ts';
 
 test('a wait is a duration of at most ten minutes', () => {
@@ -8,7 +8,7 @@ test('a wait is a duration of at most ten minutes', () => {
   for (const text of ['', '30', '-1s', '11m', '1h', 'off', ' 5s']) assert.equal(parseWait(text), undefined, text);
 });
 
-test('no text makes the parser throw, or exceed the limit', () => {
+test('no text makes the parser throw, or exceed the limit', async () => {
   const texts = fc.string({ unit: fc.constantFrom(...'0159.ms-h ') });
-  fc.assert(fc.property(texts, (text) => (parseWait(text) ?? 0) <= 600_000));
+  await fc.assert(fc.property(texts, (text) => (parseWait(text) ?? 0) <= 600_000));
 });

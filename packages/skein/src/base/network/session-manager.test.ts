@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { type ClientHttp2Session, createServer, type ServerHttp2Session } from 'node:http2';
+import { type ClientHttp2Session, createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ test('a call goes to a new connection while the former one closes, which does no
   const sessions: ServerHttp2Session[] = [];
   const server = createServer();
   server.on('session', (session) => sessions.push(session));
-  server.on('stream', (stream) => stream.respond({ ':status': 200 }, { endStream: true }));
+  server.on('stream', (stream: ServerHttp2Stream) => stream.respond({ ':status': 200 }, { endStream: true }));
   await new Promise<void>((resolve) => server.listen(socket, resolve));
   const manager = new SessionManager('http://localhost', {}, { createConnection: () => connect(socket) });
   t.after(() => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   contains,
   formatAddress,
@@ -22,9 +22,9 @@ const subnet = fc.oneof(
   fc.tuple(ipv6, fc.integer({ min: 8, max: 128 })).map(([at, prefix]) => subnetAt(at, prefix)),
 );
 
-test('addresses and subnets are parsed as they were formatted', () => {
-  fc.assert(fc.property(address, (value) => assert.equal(parseAddress(formatAddress(value)), value)));
-  fc.assert(fc.property(subnet, (value) => assert.deepEqual(parseSubnet(formatSubnet(value)), value)));
+test('addresses and subnets are parsed as they were formatted', async () => {
+  await fc.assert(fc.property(address, (value) => assert.equal(parseAddress(formatAddress(value)), value)));
+  await fc.assert(fc.property(subnet, (value) => assert.deepEqual(parseSubnet(formatSubnet(value)), value)));
 });
 
 test('host bits are dropped, and malformed subnets are rejected', () => {
@@ -45,8 +45,8 @@ test('host bits are dropped, and malformed subnets are rejected', () => {
     assert.equal(parseSubnet(text), undefined, text);
 });
 
-test('two subnets overlap exactly when one contains the other', () => {
-  fc.assert(
+test('two subnets overlap exactly when one contains the other', async () => {
+  await fc.assert(
     fc.property(subnet, subnet, (a, b) => {
       const nested =
         (contains(a, b.base) && contains(a, lastAddress(b))) || (contains(b, a.base) && contains(b, lastAddress(a)));

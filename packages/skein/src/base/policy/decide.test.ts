@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   accessOf,
   commandFor,
@@ -107,8 +107,8 @@ const labels = fc.record(
 ) as fc.Arbitrary<Labels>;
 const protocols = fc.constantFrom(...portProtocols);
 
-test('the ranges for the kernel agree with single decisions', () => {
-  fc.assert(
+test('the ranges for the kernel agree with single decisions', async () => {
+  await fc.assert(
     fc.property(labels, labels, names, protocols, ports, (network, db, client, protocol, port) => {
       const rules = rulesOf(network, db);
       const access = accessOf(rules, 'n', member(client), member('shop_db'));
@@ -120,8 +120,8 @@ test('the ranges for the kernel agree with single decisions', () => {
   );
 });
 
-test('the named label lifts a denial, and changes the version', () => {
-  fc.assert(
+test('the named label lifts a denial, and changes the version', async () => {
+  await fc.assert(
     fc.property(labels, labels, names, protocols, ports, (network, db, client, protocol, port) => {
       const before = rulesOf(network, db);
       const { verdict, label } = toDb(before, client, port, protocol);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatFromEntry, maxEntries, maxValueLength, parseEgress, parseFrom } from './entries.ts';
 import { egressLabel, fromLabel, modeLabel, portProtocols, readLabels, stackLabel } from './index.ts';
 
@@ -66,13 +66,13 @@ test('audit without rules records both directions, and beside a rule only that o
   assert.deepEqual(rulesOf({ [modeLabel]: 'enforce', [stackLabel]: 'shop' }), { name: 'db', stack: 'shop' });
 });
 
-test('a written item is read as the same name and ports', () => {
+test('a written item is read as the same name and ports', async () => {
   const name = fc.oneof(fc.stringMatching(/^(shop_)?[a-z][a-z0-9_.-]{0,6}$/), fc.constantFrom('none', 'shop_none'));
   const port = fc.integer({ min: 1, max: 65_535 });
   const range = fc
     .tuple(fc.constantFrom(...portProtocols), port, port)
     .map(([protocol, a, b]) => ({ protocol, first: Math.min(a, b), last: Math.max(a, b) }));
-  fc.assert(
+  await fc.assert(
     fc.property(name, fc.option(range, { nil: undefined }), fc.constantFrom('', 'shop'), (target, ports, stack) => {
       const [entry, ...others] = parseFrom(formatFromEntry(target, ports, stack), stack);
       assert.deepEqual([entry?.target, entry?.ports, others], [target, ports, []]);
@@ -81,7 +81,7 @@ test('a written item is read as the same name and ports', () => {
   );
 });
 
-test('any text gives either a rule or one printable problem', () => {
+test('any text gives either a rule or one printable problem', async () => {
   const pieces = fc.constantFrom(
     ...'api none host 10.0.0.0 fd00 :: : / 8 443 - udp * , [ ] _ \n \u001b'.split(' '),
     ' ',
@@ -90,7 +90,7 @@ test('any text gives either a rule or one printable problem', () => {
     fc.string(),
     fc.array(pieces).map((all) => all.join('')),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(fromLabel, egressLabel), value, (key, text) => {
       const { rules, problems } = readLabels('service', 'db', { [key]: text });
       assert.equal(problems.length, (rules.from ?? rules.egress) === undefined ? 1 : 0);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type Attempt,
   auditedIn,
@@ -98,7 +98,7 @@ test("a network's label leaves out the server's own stack", () => {
   assert.equal(labels[fromLabel], 'edge_traefik:80');
 });
 
-test('the suggested labels allow every audited attempt', () => {
+test('the suggested labels allow every audited attempt', async () => {
   const port = fc.integer({ min: 1, max: 65_535 });
   const names = fc.constantFrom('shop_api', 'shop_a_b', 'shop_1', 'blog_web', 'none', 'loner');
   const attempt = fc.oneof(
@@ -107,7 +107,7 @@ test('the suggested labels allow every audited attempt', () => {
       .tuple(fc.oneof(fc.ipV4(), fc.constantFrom('fd00::1', '2001:db8::2')), port, fc.boolean())
       .map((all) => fromDb(...all)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(attempt, { maxLength: 40 }), (attempts) => {
       const enforced = rulesOf({}, suggested({}, audit, attempts).labels);
       assert.equal(decideAttempt(enforced, toDb('stranger', 80)).verdict, 'deny');

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as z from 'zod';
 import { json, readStored } from './reader.ts';
 
-test('a record keeps unknown members, and is damaged wherever it is cut off', (t) => {
+test('a record keeps unknown members, and is damaged wherever it is cut off', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-reader-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const path = join(directory, 'record.json');
@@ -23,5 +23,5 @@ test('a record keeps unknown members, and is damaged wherever it is cut off', (t
       /record\.json is damaged: .* it is (empty|not valid JSON)\.$/,
     );
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

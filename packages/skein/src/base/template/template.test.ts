@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GoTime, structPolicy, Template, TemplateError, type Value } from './index.ts';
 
 const data: Value = {
@@ -87,8 +87,8 @@ test('names the type in errors about missing fields, if rows have a type', () =>
   );
 });
 
-test('prints text without actions unchanged', () => {
-  fc.assert(
+test('prints text without actions unchanged', async () => {
+  await fc.assert(
     fc.property(
       fc.string().filter((text) => !text.includes('{{')),
       (text) => {
@@ -98,15 +98,15 @@ test('prints text without actions unchanged', () => {
   );
 });
 
-test('json prints text that parses back to the same value', () => {
-  fc.assert(
+test('json prints text that parses back to the same value', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       assert.deepEqual(JSON.parse(new Template('{{json .}}').run(value as Value)), JSON.parse(JSON.stringify(value)));
     }),
   );
 });
 
-test('returns a result or a TemplateError for any input', () => {
+test('returns a result or a TemplateError for any input', async () => {
   const pieces = fc.constantFrom(
     '{{',
     '}}',
@@ -126,7 +126,7 @@ test('returns a result or a TemplateError for any input', () => {
     '1',
     '-',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces, { maxLength: 12 }), (words) => {
       try {
         new Template(words.join('')).run({ a: 1 });

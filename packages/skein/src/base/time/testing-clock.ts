@@ -38,6 +38,6 @@ export class TestClock implements Clock {
 
   /** Like `advance`, but promises and I/O get a turn after each timer. */
   async advanceAsync(ms: number): Promise<void> {
-    for (const end = this.elapsed() + ms; this.#time.runNext(end); ) await turn();
+    for (const end = this.elapsed() + ms; this.#time.runNext(end);) await turn();
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatTime, nowNanoseconds, parseTime } from './timestamps.ts';
 
 test('times have nanoseconds without trailing zeros, as Go prints them', () => {
@@ -12,8 +12,8 @@ test('times have nanoseconds without trailing zeros, as Go prints them', () => {
     assert.throws(() => parseTime(text), RangeError);
 });
 
-test('times can be formatted and parsed back', () => {
-  fc.assert(
+test('times can be formatted and parsed back', async () => {
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 4_000_000_000_000_000_000n }), (time) => {
       assert.equal(parseTime(formatTime(time)), time);
     }),

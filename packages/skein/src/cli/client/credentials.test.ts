@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { registryCredentials, registryOf } from './credentials.ts';
 
 function withConfig(config: unknown, image: string, DOCKER_AUTH_CONFIG = ''): unknown {
@@ -85,10 +85,10 @@ test('an invalid configuration file is named in the error', () => {
   );
 });
 
-test('any user name and password are sent unchanged', () => {
+test('any user name and password are sent unchanged', async () => {
   const user = fc.string({ minLength: 1 }).filter((text) => !text.includes(':') && !text.includes('\0'));
   const password = fc.string().filter((text) => !text.includes('\0'));
-  fc.assert(
+  await fc.assert(
     fc.property(user, password, (username, secret) => {
       const sent = withConfig({ auths: { 'a.example': { auth: encoded(`${username}:${secret}`) } } }, 'a.example/x');
       assert.deepEqual(sent, { username, password: secret, serveraddress: 'a.example' });

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { printable } from '../../base/index.ts';
 import { run } from '../index.ts';
 
@@ -106,7 +106,7 @@ test("a container's output and the screen's own codes stay as they are", async (
   for (const line of ['top', 'pull x']) assert.doesNotMatch(await shown(line), /\\u001b\[/);
 });
 
-test('escaped JSON has the same meaning', () => {
+test('escaped JSON has the same meaning', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'a\\"\n\u001b\u007f\u009b\u202e😀') });
-  fc.assert(fc.property(text, (each) => JSON.parse(printable(JSON.stringify(each))) === each));
+  await fc.assert(fc.property(text, (each) => JSON.parse(printable(JSON.stringify(each))) === each));
 });

@@ -26,7 +26,7 @@ export async function writeServices(
   { isChecked }: { readonly isChecked: boolean },
   written: (service: PlannedService, id: string) => void,
 ): Promise<void> {
-  for (let rest = services; rest.length > 0; ) {
+  for (let rest = services; rest.length > 0;) {
     const end = rest.findIndex((service) => !isIndependent(service, isChecked));
     const count = end < 0 ? rest.length : Math.max(1, end);
     await writeTogether(target, rest.slice(0, count), written);

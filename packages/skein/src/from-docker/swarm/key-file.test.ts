@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatUnlockKey } from '../../swarm/keys/index.ts';
 import { formatKeyFile, parseKeyFile } from './key-file.ts';
 
@@ -14,8 +14,8 @@ const bytes = fc
   .map((list) => Buffer.from(list));
 const optional = fc.option(bytes, { nil: undefined });
 
-test('a key file gives back the keys that were written, and hides them if it is locked', () => {
-  fc.assert(
+test('a key file gives back the keys that were written, and hides them if it is locked', async () => {
+  await fc.assert(
     fc.property(optional, optional, (dataKey, unlockKey) => {
       const file = formatKeyFile(key, dataKey, unlockKey);
       const found = parseKeyFile(file, unlockKey && formatUnlockKey(unlockKey));

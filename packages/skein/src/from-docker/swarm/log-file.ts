@@ -52,7 +52,7 @@ export class LogFile implements Disposable {
    * @throws Error for any other damage.
    */
   *records(isLast: boolean): Generator<LogRecord> {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       let frame = this.#frame(offset);
       if (!frame.record) {
         const mayEnd = offset > 0 && (frame.problem === 'end' || (frame.problem === 'torn' && isLast));

@@ -4,7 +4,7 @@ import { mkdtempDisposableSync, readFileSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fileName, logDirectory, readRaft, writeRaft } from './raft-files.ts';
 import {
   addMember,
@@ -52,8 +52,8 @@ const change = fc.record({
 });
 const changes = fc.array(change, { minLength: 2, maxLength: 8 });
 
-test('a log gives the last version of each object, however it is divided into files', () => {
-  fc.assert(
+test('a log gives the last version of each object, however it is divided into files', async () => {
+  await fc.assert(
     fc.property(changes, fc.nat(), (list, cut) => {
       using raft = temporary();
       const { records, states } = history(list);
@@ -64,8 +64,8 @@ test('a log gives the last version of each object, however it is divided into fi
   );
 });
 
-test('an interrupted write loses only the record that it tore', () => {
-  fc.assert(
+test('an interrupted write loses only the record that it tore', async () => {
+  await fc.assert(
     fc.property(changes, fc.nat(), fc.boolean(), (list, cut, isFilled) => {
       using raft = temporary();
       const { records, states } = history(list);
@@ -86,8 +86,8 @@ test('an interrupted write loses only the record that it tore', () => {
   );
 });
 
-test('an altered byte is reported, or changes nothing', () => {
-  fc.assert(
+test('an altered byte is reported, or changes nothing', async () => {
+  await fc.assert(
     fc.property(changes, fc.nat(), fc.integer({ min: 1, max: 255 }), (list, place, bits) => {
       using raft = temporary();
       const { records, states } = history(list);

@@ -62,7 +62,7 @@ export class DataPathProof implements Disposable {
 
   async #probe(): Promise<Map<string, string>> {
     const ends = this.#options.plan.change?.ends ?? [];
-    for (const deadline = performance.now() + patienceMs; ; ) {
+    for (const deadline = performance.now() + patienceMs; ;) {
       for (const { probe } of this.#probes) probe.send();
       await sleep(roundMs, undefined, { signal: this.#stop.signal });
       const lost = new Map<string, string>();
@@ -86,7 +86,7 @@ export class DataPathProof implements Disposable {
     );
     let isJoining = false;
     const { signal } = this.#stop;
-    for (const deadline = performance.now() + patienceMs; missing.size > 0 && performance.now() < deadline; ) {
+    for (const deadline = performance.now() + patienceMs; missing.size > 0 && performance.now() < deadline;) {
       const strangers: string[] = [];
       const check = async ([nodeId, address]: [string, string]): Promise<void> => {
         const connects = await accepts(underlay, address, signal);

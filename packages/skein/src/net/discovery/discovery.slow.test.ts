@@ -399,7 +399,7 @@ test('a TCP query is forwarded over TCP', async () => {
   const server = await tcpServerIn(names.host, { address: '127.0.0.1', port: 0 }, (connection) => {
     const reader = new MessageReader();
     connection.on('error', () => undefined);
-    connection.on('data', (chunk) => {
+    connection.on('data', (chunk: Buffer) => {
       for (const message of reader.read(chunk)) {
         const { id, questions } = packet.decode(Buffer.from(message));
         const answers = [address('example.com', '192.0.2.81')];

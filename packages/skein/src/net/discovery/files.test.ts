@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatResolvConf, hostsFile, parseResolvConf, resolvConf } from './files.ts';
 
 test('resolv.conf is written as by Docker, with the options of the host or the user', () => {
@@ -50,12 +50,12 @@ test('/etc/hosts is written as by Docker', () => {
   );
 });
 
-test('no name, address or option adds a line to /etc/hosts or resolv.conf', () => {
+test('no name, address or option adds a line to /etc/hosts or resolv.conf', async () => {
   const lineCounts = (text: string) =>
     [
       hostsFile({ hostname: text, names: [text], addresses: ['10.0.0.1'], extra: [{ address: text, names: [text] }] }),
       formatResolvConf({ nameservers: [text], search: [text], options: [text] }),
     ].map((file) => file.split(/[\n\r\v\f\0\u0085\u2028]/).length);
   const text = fc.string({ unit: fc.constantFrom(...'a. \n\r\v\f\0\u0085\u2028') });
-  fc.assert(fc.property(text, (each) => assert.deepEqual(lineCounts(each), lineCounts('plain'))));
+  await fc.assert(fc.property(text, (each) => assert.deepEqual(lineCounts(each), lineCounts('plain'))));
 });

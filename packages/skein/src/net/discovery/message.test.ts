@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import packet from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   type Answer,
   addressOfReverseName,
@@ -48,8 +48,8 @@ function encodeQuery(value: typeof query extends fc.Arbitrary<infer T> ? T : nev
   });
 }
 
-test('queries encoded by dns-packet are decoded', () => {
-  fc.assert(
+test('queries encoded by dns-packet are decoded', async () => {
+  await fc.assert(
     fc.property(query, (value) => {
       const read = decodeQuery(encodeQuery(value));
       assert.equal(read.id, value.id);
@@ -61,7 +61,7 @@ test('queries encoded by dns-packet are decoded', () => {
   );
 });
 
-test('dns-packet can decode each reply, which has TC if answers did not fit', () => {
+test('dns-packet can decode each reply, which has TC if answers did not fit', async () => {
   const answers = fc.array(
     fc.oneof(
       fc.record({ type: fc.constant('A' as const), address: fc.ipV4() }),
@@ -69,7 +69,7 @@ test('dns-packet can decode each reply, which has TC if answers did not fit', ()
     ),
     { maxLength: 60 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(query, answers, fc.integer({ min: 0, max: 86400 }), (value, list: Answer[], timeToLive) => {
       const read = decodeQuery(encodeQuery(value));
       const reply = { code: responseCode.noError, authoritative: true, answers: list, timeToLive };
@@ -95,7 +95,7 @@ test('dns-packet can decode each reply, which has TC if answers did not fit', ()
   );
 });
 
-test('random and damaged queries throw nothing but DnsMessageError', () => {
+test('random and damaged queries throw nothing but DnsMessageError', async () => {
   const damaged = fc
     .tuple(query, fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { maxLength: 6 }), fc.nat(80))
     .map(([value, changes, cut]) => {
@@ -103,7 +103,7 @@ test('random and damaged queries throw nothing but DnsMessageError', () => {
       for (const [offset, byte] of changes) if (offset < bytes.length) bytes[offset] = byte;
       return bytes.subarray(0, Math.max(0, bytes.length - (cut > 40 ? cut - 40 : 0)));
     });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array({ maxLength: 600 }), damaged), (bytes) => {
       try {
         const read = decodeQuery(bytes);
@@ -139,8 +139,8 @@ test('a forwarded answer that is too long is reduced to the question with TC', (
   assert.equal(cut.questions?.[0]?.name, 'big.example');
 });
 
-test('only valid reverse names are converted to addresses', () => {
-  fc.assert(
+test('only valid reverse names are converted to addresses', async () => {
+  await fc.assert(
     fc.property(fc.ipV4(), (address) => {
       const reverse = address.split('.').reverse().join('.');
       assert.equal(addressOfReverseName(`${reverse}.IN-ADDR.arpa`), address);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { answerQuestion, timeToLive } from './answer.ts';
 import { recordType } from './message.ts';
 import { type NamedEndpoint, NameTable } from './names.ts';
@@ -146,7 +146,7 @@ test('a dual-stack service resolves to IPv4 and IPv6, and AAAA has no answers fo
   assert.equal(ask(reverse('9'), recordType.PTR), undefined);
 });
 
-test('names depend only on the current records, not on earlier ones', () => {
+test('names depend only on the current records, not on earlier ones', async () => {
   const record = fc.record({
     name: fc.constantFrom('test.1.a', 'test.2.b', 'other.1.c'),
     serviceName: fc.constantFrom('test', 'other', ''),
@@ -158,7 +158,7 @@ test('names depend only on the current records, not on earlier ones', () => {
   });
   const step = fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.option(record, { nil: undefined }));
   const names = ['test', 'other', 'web', 'tasks.test', 'tasks.web', 'test.1.a', 'test.2.b', 'other.1.c'];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const table = new NameTable();
       const left = new Map<string, NamedEndpoint>();

@@ -24,8 +24,7 @@ const maximumConnections = 512;
 
 /** The result of a query: our own reply, or the answer of another server. */
 export type Outcome =
-  | { readonly type: 'reply'; readonly reply: Reply }
-  | { readonly type: 'forwarded'; readonly message: Uint8Array };
+  { readonly type: 'reply'; readonly reply: Reply } | { readonly type: 'forwarded'; readonly message: Uint8Array };
 
 /** Answers a query, synchronously unless it has to be forwarded. */
 export type Handler = (query: Query, message: Uint8Array, transport: Transport) => Outcome | Promise<Outcome>;

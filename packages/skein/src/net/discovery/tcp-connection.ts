@@ -61,7 +61,7 @@ export function serveConnection(
   connection.on('error', () => connection.destroy());
   connection.on('close', () => clearTimeout(idle));
   connection.on('drain', proceed);
-  connection.on('data', (chunk) => {
+  connection.on('data', (chunk: Buffer) => {
     try {
       waiting.push(...reader.read(chunk));
     } catch {

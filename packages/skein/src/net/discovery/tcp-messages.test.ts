@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { frame, MessageReader } from './tcp-messages.ts';
 
-test('a stream is split into its messages, whatever the sizes of its chunks', () => {
-  fc.assert(
+test('a stream is split into its messages, whatever the sizes of its chunks', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ minLength: 12, maxLength: 300 })),
       fc.array(fc.integer({ min: 1, max: 50 })),

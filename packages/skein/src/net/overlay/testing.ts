@@ -390,7 +390,7 @@ export async function steadyFlow(from: string, to: string, address: string, port
       const sent = next;
       const missing = (): number[] => [...unanswered].filter((number) => number < sent);
       // On a busy machine, the last answers take their time.
-      for (const end = performance.now() + 2000; missing().length > 0 && performance.now() < end; ) await sleep(20);
+      for (const end = performance.now() + 2000; missing().length > 0 && performance.now() < end;) await sleep(20);
       return missing();
     },
     async [Symbol.asyncDispose]() {

@@ -202,7 +202,7 @@ test('a UDP client that never pauses reaches the container as soon as the port i
     await sleep(100);
     assert.equal(answers, 0);
     await all.open();
-    for (const deadline = Date.now() + 5_000; answers === 0 && Date.now() < deadline; ) await sleep(20);
+    for (const deadline = Date.now() + 5_000; answers === 0 && Date.now() < deadline;) await sleep(20);
     assert.ok(answers > 0, 'no answer');
   } finally {
     clearInterval(sender);

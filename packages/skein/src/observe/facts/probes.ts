@@ -91,7 +91,7 @@ export async function replies(
       const socket = sockets[Math.floor(index / probesPerSocket)];
       if (answered[group] === 'none') send(socket, { index: index % probesPerSocket, ...packet });
     }
-    for (const end = performance.now() + roundMs; performance.now() < end && answered.includes('none'); ) {
+    for (const end = performance.now() + roundMs; performance.now() < end && answered.includes('none');) {
       await sleep(pollMs);
       for (const [number, socket] of sockets.entries()) {
         for (const { index, kind } of socket.replies()) {

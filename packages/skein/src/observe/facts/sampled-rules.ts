@@ -7,13 +7,7 @@ import { includes } from './firewall.ts';
  * `accepts`, `returns` and `matches` apply to all such packets.
  */
 export type WithOpenConnections =
-  | 'skips'
-  | 'translates'
-  | 'needs all'
-  | 'may match'
-  | 'accepts'
-  | 'returns'
-  | 'matches';
+  'skips' | 'translates' | 'needs all' | 'may match' | 'accepts' | 'returns' | 'matches';
 
 interface Rule {
   readonly place: string;

@@ -4,7 +4,7 @@ import { execSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { NetworkNamespace } from '@skein/netlink';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { diagnose } from '../doctor/diagnose.ts';
 import type { Snapshot } from '../doctor/facts.ts';
 import { outlineIptables } from './rule-outlines.ts';
@@ -191,7 +191,7 @@ test('the doctor names the rules that see a sample, and only while the flow cach
   assert.equal(await findings(forward('tcp dport 80 drop'), { caches: true }), '');
 });
 
-test('no comment changes the meaning of a rule', () => {
+test('no comment changes the meaning of a rule', async () => {
   const comments = fc.string({
     unit: fc.constantFrom(' -j ACCEPT ', ' -m limit ', ' ! --dport 1 ', '\\"', '\\\\', '*'),
   });
@@ -199,5 +199,5 @@ test('no comment changes the meaning of a rule', () => {
     const [rule] = outlineIptables(`-A INPUT -m comment --comment "${comment}" ${tunnel} -j DROP`, 'iptables', 4789);
     assert.deepEqual([rule?.port, rule?.verdict, rule?.isSelective], ['named', 'drop', false]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -85,7 +85,7 @@ function* instructionsOf(text: string): Generator<Instruction> {
   const lines = text.replace(/^\uFEFF/, '').split('\n');
   const directives = /^\uFEFF?(?:#[ \t]*\w+[ \t]*=.*\r?\n)*/.exec(text)?.[0] ?? '';
   const continuation = /#\s*escape\s*=\s*`/i.test(directives) ? '`' : '\\';
-  for (let next = 0; next < lines.length; ) {
+  for (let next = 0; next < lines.length;) {
     const first = next;
     let joined = '';
     while (next < lines.length) {

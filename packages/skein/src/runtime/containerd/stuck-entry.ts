@@ -38,7 +38,7 @@ export async function withinEntryTime<T>(
 
 /** Runs until `signal` aborts. */
 async function killStuck(id: string, logger: Logger, lookMs: number, signal: AbortSignal): Promise<never> {
-  for (let seen: ReadonlyMap<number, string> = new Map(); ; ) {
+  for (let seen: ReadonlyMap<number, string> = new Map(); ;) {
     await sleep(lookMs, undefined, { signal });
     const entering = enteringProcesses(id);
     const pids = [...entering].filter(([pid, activity]) => activity === seen.get(pid)).map(([pid]) => pid);

@@ -108,7 +108,7 @@ async function* inPieces(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
   let piece = Buffer.allocUnsafe(writeChunkBytes);
   let length = 0;
   for await (const chunk of source) {
-    for (let start = 0; start < chunk.length; ) {
+    for (let start = 0; start < chunk.length;) {
       const part = chunk.subarray(start, start + piece.length - length);
       piece.set(part, length);
       start += part.length;

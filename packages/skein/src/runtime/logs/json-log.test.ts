@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeEntry, encodeEntry, LineSplitter, maximumLineBytes } from './json-log.ts';
 import { LogFile } from './log-file.ts';
 import type { LogEntry, LogOptions } from './types.ts';
@@ -23,8 +23,8 @@ test('an entry has Docker’s form', () => {
   );
 });
 
-test('entries can be written and read back', () => {
-  fc.assert(
+test('entries can be written and read back', async () => {
+  await fc.assert(
     fc.property(fc.string(), fc.constantFrom('stdout' as const, 'stderr' as const), (text, stream) => {
       const entry = { ...entryOf(text.toWellFormed()), stream };
       assert.deepEqual(decodeEntry(encodeEntry(entry).trimEnd()), entry);
@@ -32,10 +32,10 @@ test('entries can be written and read back', () => {
   );
 });
 
-test('encoding several lines together gives the same entries as one by one', () => {
+test('encoding several lines together gives the same entries as one by one', async () => {
   const character = fc.constantFrom('a', '"', ',', '\\', ' ', '[', ']', '\t', '\u2028', '\ud83d', 'é');
   const line = fc.string({ unit: character, maxLength: 6 }).map((text) => `${text}\n`);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(line, { minLength: 1, maxLength: 8 }), (lines) => {
       const together = encodeEntry({ ...entryOf(lines.join('')) });
       assert.equal(together, lines.map((text) => encodeEntry(entryOf(text))).join(''));
@@ -56,8 +56,8 @@ test('a broken line is ignored', () => {
     assert.equal(decodeEntry(line), undefined);
 });
 
-test('lines do not depend on how the stream was split into chunks', () => {
-  fc.assert(
+test('lines do not depend on how the stream was split into chunks', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.stringMatching(/^[ab\n]{0,20}$/), { maxLength: 10 }), (chunks) => {
       const splitter = new LineSplitter();
       const pieces = chunks.flatMap((chunk) => splitter.push(Buffer.from(chunk)));

@@ -74,11 +74,11 @@ export async function startOfLastLines(
 ): Promise<{ start: number; lines: number }> {
   const buffer = Buffer.allocUnsafe(blockBytes);
   let lines = 0;
-  for (let end = size; end > 0 && !signal?.aborted; ) {
+  for (let end = size; end > 0 && !signal?.aborted;) {
     const start = Math.max(0, end - blockBytes);
     const { bytesRead } = await file.read(buffer, 0, end - start, start);
     const block = buffer.subarray(0, bytesRead);
-    for (let index = block.lastIndexOf(newline); index !== -1; ) {
+    for (let index = block.lastIndexOf(newline); index !== -1;) {
       if (start + index !== size - 1) {
         lines += 1;
         if (lines === wanted) return { start: start + index + 1, lines };

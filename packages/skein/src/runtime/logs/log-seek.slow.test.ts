@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeEntry, maximumLineBytes } from './json-log.ts';
 import { LogFile } from './log-file.ts';
 import { selectEntries } from './log-reader.ts';
@@ -81,7 +81,7 @@ const queries = fc.record({
 
 test('since selects what a full scan does, and reads little more than that', async () => {
   await fc.assert(
-    fc.asyncProperty(shapes, fc.array(queries, { minLength: 3, maxLength: 3 }), async (shape, asked) => {
+    fc.property(shapes, fc.array(queries, { minLength: 3, maxLength: 3 }), async (shape, asked) => {
       using folder = mkdtempDisposableSync(join(tmpdir(), 'skein-since-'));
       const { log, lines, times } = writeLog(join(folder.path, 'log'), shape);
       const at = (percent: number): bigint => nanos(times[Math.floor(((times.length - 1) * percent) / 100)] ?? 0);

@@ -134,7 +134,7 @@ export class RepositoryClient implements AsyncDisposable {
         // The next page, as in <…/tags/list?last=x&n=100>; rel="next".
         return { tags, next: /tags\/list\?[^>]+(?=>)/.exec(response.headers.get('link') ?? '')?.[0] };
       });
-    for (let path = 'tags/list'; ; ) {
+    for (let path = 'tags/list'; ;) {
       const { tags, next } = await retrying(this.#questions, () => page(path));
       if (found.length + tags.length > maximumTags)
         throw new SkeinError('ResourceExhausted', `${name} has more than ${maximumTags} tags`);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { familiarReference, fullReference, parseReference, withDefaultTag } from './references.ts';
 
 const hex = 'a'.repeat(64);
@@ -46,13 +46,13 @@ for (const [text, error] of invalid) {
   test(`"${text.slice(0, 20)}" is refused`, () => assert.throws(() => parseReference(text), error));
 }
 
-test('the short form of a reference is parsed back to the same reference', () => {
+test('the short form of a reference is parsed back to the same reference', async () => {
   const component = fc.stringMatching(/^[a-z0-9]{1,8}([._-][a-z0-9]{1,4})?$/);
   const domain = fc.option(fc.constantFrom('docker.io', 'quay.io', 'localhost:5000', 'r.example.com:443'), {
     nil: undefined,
   });
   const tag = fc.option(fc.stringMatching(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,9}$/), { nil: undefined });
-  fc.assert(
+  await fc.assert(
     fc.property(domain, fc.array(component, { minLength: 1, maxLength: 3 }), tag, (host, path, suffix) => {
       // Docker's familiar form is ambiguous when the first component looks like a domain.
       fc.pre(!path[0]?.includes('.') && path[0] !== 'localhost');

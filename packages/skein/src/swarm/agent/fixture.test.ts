@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fromBinary, toBinary } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   AssignmentsMessage_Type,
   AssignmentsMessageSchema,
@@ -68,14 +68,14 @@ test("dockerd's Assignments begin with a complete list, followed by the task wit
   );
 });
 
-test('unknown fields are preserved, and truncated or changed bytes cause an error at worst', () => {
+test('unknown fields are preserved, and truncated or changed bytes cause an error at worst', async () => {
   const unknown = Buffer.from('9a06036e6577', 'hex'); // field 99, "new"
   for (const bytes of bytesOf('Session')) {
     const message = fromBinary(SessionMessageSchema, Buffer.concat([bytes, unknown]));
     assert.equal(message.managers.length, 1);
   }
   const sample = fc.constantFrom(...bytesOf('Assignments'), ...bytesOf('Session'));
-  fc.assert(
+  await fc.assert(
     fc.property(sample, fc.nat(3_000), fc.uint8Array({ maxLength: 8 }), fc.nat(3_000), (bytes, at, insert, cut) => {
       const place = at % bytes.length;
       const changed = Buffer.concat([bytes.subarray(0, place), insert, bytes.subarray(place + insert.length)]);

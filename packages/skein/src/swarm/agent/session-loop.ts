@@ -125,7 +125,7 @@ export class SessionLoop {
   async run(signal: AbortSignal): Promise<void> {
     const { managers, identity, clock } = this.#options;
     const resuming = this.#resumeWithoutLeader(signal);
-    for (let [failures, rounds] = [0, 0]; !signal.aborted; ) {
+    for (let [failures, rounds] = [0, 0]; !signal.aborted;) {
       const began = clock.elapsed();
       try {
         await this.#runSession(signal);

@@ -313,7 +313,7 @@ export class Session {
   /** A gap between two messages means that one was lost. Then the complete list is requested again. */
   async #followAssignments(signal: AbortSignal): Promise<void> {
     const { worker, logger } = this.#options;
-    for (let lost = true; lost; ) {
+    for (let lost = true; lost;) {
       lost = false;
       let applied: string | undefined;
       const request = { sessionId: this.#sessionId, wantsPolicy: true, wantsServices: true, present: worker.present };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { step } from './task-step.ts';
@@ -78,18 +78,13 @@ test('temporary errors and interruptions do not change the state', async () => {
 test('no step goes back, from any state towards any desired state', async () => {
   const states = Object.values(TaskState).filter((value) => typeof value === 'number');
   await fc.assert(
-    fc.asyncProperty(
-      fc.constantFrom(...states),
-      fc.constantFrom(...states),
-      fc.boolean(),
-      async (state, desired, fails) => {
-        const controller = new FakeController(task(state, desired));
-        controller.exit(fails ? new Error('exit') : undefined);
-        const { status } = await step(controller.task, controller, never, () => 0);
-        assert.ok(status.state >= state, `${TaskState[state]} → ${TaskState[status.state]}`);
-        if (state > TaskState.RUNNING) assert.equal(status.state, state);
-      },
-    ),
+    fc.property(fc.constantFrom(...states), fc.constantFrom(...states), fc.boolean(), async (state, desired, fails) => {
+      const controller = new FakeController(task(state, desired));
+      controller.exit(fails ? new Error('exit') : undefined);
+      const { status } = await step(controller.task, controller, never, () => 0);
+      assert.ok(status.state >= state, `${TaskState[state]} → ${TaskState[status.state]}`);
+      if (state > TaskState.RUNNING) assert.equal(status.state, state);
+    }),
   );
 });
 

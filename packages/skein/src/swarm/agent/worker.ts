@@ -312,7 +312,7 @@ export class Worker implements Dependencies {
     if (!(controller instanceof Error))
       controller.update(Object.assign(clone(TaskSchema, task), { desiredState: TaskState.REMOVE }));
     await manager?.close();
-    for (const backoff = new Backoff(paces.patient); !signal.aborted; ) {
+    for (const backoff = new Backoff(paces.patient); !signal.aborted;) {
       const pauseMs = backoff.next();
       try {
         if (controller instanceof Error) throw controller;

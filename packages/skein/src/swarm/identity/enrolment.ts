@@ -99,7 +99,7 @@ async function awaitIssuance(
   csr: Buffer,
 ): Promise<string> {
   const client = createClient(NodeCA, connection.transport);
-  for (const backoff = new Backoff(pollPace); ; ) {
+  for (const backoff = new Backoff(pollPace); ;) {
     const certificate = await pollStatus(client, connection, nodeId, csr, options.signal);
     if (certificate !== undefined) return certificate;
     await delay(options.clock, backoff.next(), options.signal);

@@ -6,7 +6,7 @@ import { readFile, rename, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   createCertificateRequest,
   createRootCa,
@@ -36,8 +36,8 @@ test('a join token of dockerd can be parsed and formatted without a change', () 
   assert.equal(formatJoinToken(token), text);
 });
 
-test('generated tokens contain the digest of the root, and use version 2 only for FIPS', () => {
-  fc.assert(
+test('generated tokens contain the digest of the root, and use version 2 only for FIPS', async () => {
+  await fc.assert(
     fc.property(fc.string(), fc.boolean(), (root, fips) => {
       const text = generateJoinToken(root, fips);
       assert.match(text, fips ? /^SWMTKN-2-1-.{50}-.{25}$/ : /^SWMTKN-1-.{50}-.{25}$/);

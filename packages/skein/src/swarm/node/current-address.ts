@@ -38,7 +38,7 @@ export async function withCurrentAddress(
 ): Promise<MembershipState> {
   const { addresses } = state;
   if (state.choosesAddress !== true) return state;
-  for (const deadline = performance.now() + patienceMs; linkOf(addresses.advertise.host) === undefined; ) {
+  for (const deadline = performance.now() + patienceMs; linkOf(addresses.advertise.host) === undefined;) {
     if (performance.now() < deadline) {
       await sleep(pollMs, undefined, { signal });
       continue;

@@ -465,7 +465,7 @@ class Node implements SwarmNode {
   }
 
   async #keepStarting(state: MembershipState): Promise<void> {
-    for (const backoff = new Backoff(restartPace); this.#phase.state === state; ) {
+    for (const backoff = new Backoff(restartPace); this.#phase.state === state;) {
       const isOpen = await sleep(backoff.next(), true, { signal: this.#closing.signal }).catch(() => false);
       if (!isOpen) return;
       try {

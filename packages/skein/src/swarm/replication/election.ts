@@ -100,7 +100,7 @@ export class Election implements AsyncDisposable {
         await this.#pause(this.#candidates().indexOf(this.#options.nodeId) * turnMs);
         await this.#campaign();
         waitMs *= 2;
-        for (const end = performance.now() + waitMs; this.#isNeeded && performance.now() < end; )
+        for (const end = performance.now() + waitMs; this.#isNeeded && performance.now() < end;)
           await this.#pause(probeMs);
       } else await this.#pause(asking.next());
     }

@@ -104,7 +104,7 @@ export class EtcdClient implements KeyValues, Disposable {
     const entries: KeyValue[] = [];
     let revision = 0n;
     let key: Uint8Array = allKeys.key;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const request = { ...allKeys, key, limit: pageSize, revision, serializable: true };
       const page = await this.#kv.range(request, { signal, timeoutMs: callTimeoutMs });
       revision ||= page.header?.revision ?? 0n;

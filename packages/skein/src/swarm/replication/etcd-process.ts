@@ -117,7 +117,7 @@ export class EtcdProcess implements AsyncDisposable {
     await killStray(directory).catch((error: unknown) =>
       logger.error({ error: errorText(error) }, 'could not stop the etcd of an earlier run'),
     );
-    for (let times = 0; !this.#ended.signal.aborted; ) {
+    for (let times = 0; !this.#ended.signal.aborted;) {
       this.#started = performance.now();
       const reason = await this.#runOnce(beginning).catch(errorText);
       this.#child = undefined;

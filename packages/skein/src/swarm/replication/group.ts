@@ -283,7 +283,7 @@ export class Group implements AsyncDisposable {
     peers.onDisconnected = wake;
     // A silent peer causes no event, so a timer looks for it.
     using _ticks = everyTick(shortestTickMs, wake);
-    for (let asked = { at: -Infinity, revision: store.revision }; !signal.aborted; ) {
+    for (let asked = { at: -Infinity, revision: store.revision }; !signal.aborted;) {
       const pauseMs = store.revision === asked.revision ? restingPollMs : steadyPollMs;
       if (this.#hasNews || this.#isUncertain() || performance.now() + pollMs - asked.at >= pauseMs) {
         this.#hasNews = false;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Clock, SkeinError, silentLogger } from '../../base/index.ts';
 import { NetworkSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { DataKeys } from '../keys/index.ts';
@@ -242,15 +242,16 @@ test('no acknowledged change is ever lost, whatever responses etcd loses and who
     }),
     { minLength: 10, maxLength: 60 },
   );
-  const faults = fc.infiniteStream(
+  const faults = fc.iterator(
     fc.oneof(
       { arbitrary: fc.constant<Fault>('none'), weight: 6 },
       fc.constantFrom<Fault>('lost request', 'lost response', 'slow'),
     ),
+    { minLength: Infinity },
   );
   let safe = 0;
   await fc.assert(
-    fc.asyncProperty(steps, faults, async (plan, random) => {
+    fc.property(steps, faults, async (plan, random) => {
       const etcd = newEtcd();
       let faulty = true;
       const fault = () => (faulty ? (random.next().value as Fault) : 'none');

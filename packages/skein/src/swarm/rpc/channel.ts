@@ -142,7 +142,7 @@ export class Channel implements Disposable {
 
   async #read(length: number): Promise<Buffer> {
     const chunks: Buffer[] = [];
-    for (let missing = length; missing > 0; ) {
+    for (let missing = length; missing > 0;) {
       this.closed.throwIfAborted();
       const chunk = this.#socket.read(Math.min(missing, this.#socket.readableLength) || undefined) as Buffer | null;
       if (chunk === null) await this.#untilReadable();

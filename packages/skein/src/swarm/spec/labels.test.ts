@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { EndpointSpec_ResolutionMode, NetworkSpecSchema, ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { PortConfig_Protocol, PortConfigSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { balancingOf, networkLabelProblems, readScopes, serviceLabelProblems } from './index.ts';
@@ -91,7 +91,7 @@ test("mistakes in a network's labels are reported with the closest valid one", (
   assert.match(problems({ 'skein.broadcast': 'true' }, true), /ingress network/);
 });
 
-test('any value of a publish label is either reported, or limits its port', () => {
+test('any value of a publish label is either reported, or limits its port', async () => {
   const piece = fc.constantFrom(
     '10.0.0.0',
     '::',
@@ -113,7 +113,7 @@ test('any value of a publish label is either reported, or limits its port', () =
     fc.string(),
     fc.array(piece, { maxLength: 6 }).map((pieces) => pieces.join('')),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('address', 'nodes'), value, (kind, text) => {
       const labels = { [`skein.publish.8080.${kind}`]: text };
       assert.ok(problemsOf(labels).length > 0 || !['public', ''].includes(scopesOf(labels)[0] ?? ''));

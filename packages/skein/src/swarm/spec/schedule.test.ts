@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Labels } from '../../base/labels/index.ts';
 import { ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { serviceLabelProblems } from './labels.ts';
@@ -56,7 +56,7 @@ test('a fixed time is due once on the days when summer time begins and ends', ()
   assert.deepEqual(dueTimes('30 * * * *', '2027-10-31T00:00Z', 3), ['10-31T00:30', '10-31T01:30', '10-31T02:30']);
 });
 
-test('an accepted schedule is always due again, at a later time', () => {
+test('an accepted schedule is always due again, at a later time', async () => {
   const field = fc.constantFrom('*', '*', '*', '1', '2', '2', '30', '31', '*/7', '1-5', '2,3', 'L', '5#5', '?', 'x');
   const expression = fc.array(field, { minLength: 5, maxLength: 6 }).map((fields) => fields.join(' '));
   const zone = fc.constantFrom('UTC', 'Europe/Berlin', 'America/Nuuk', 'Australia/Lord_Howe');
@@ -66,7 +66,7 @@ test('an accepted schedule is always due again, at a later time', () => {
     if (problems({ 'skein.schedule': expression, 'skein.schedule.timezone': timeZone }) !== '') return;
     assert.ok(dueAfter({ expression, timeZone }, change + offset) > change + offset);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test('what its author may mean differently is refused', () => {

@@ -7,7 +7,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { clone, create, toBinary, toJsonString } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RpcError, silentLogger } from '../../base/index.ts';
 import { NetworkSchema, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { DataKeys } from '../keys/index.ts';
@@ -227,7 +227,7 @@ export function testStore(journal: string, open: (options: StoreOptions) => Repl
     await withDirectory(async (directory) => {
       let run = 0;
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+        fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
           const path = join(directory, `${run++}.db`);
           const store = onDisk(path);
           for (const { kind, id, name } of steps) {

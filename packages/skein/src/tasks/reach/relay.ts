@@ -84,7 +84,7 @@ async function receive(channel: Channel, peer: Duplex, connection: Duplex): Prom
 export function frameReader(take: (piece: Buffer) => void): (bytes: Buffer) => void {
   let [missingHeader, length] = [headerBytes, 0];
   return (bytes) => {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       for (; missingHeader > 0 && at < bytes.length; missingHeader--) length = length * 256 + bytes.readUInt8(at++);
       if (missingHeader > 0 || (length > 0 && at === bytes.length)) return;
       const piece = bytes.subarray(at, at + length);

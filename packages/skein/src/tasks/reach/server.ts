@@ -65,7 +65,7 @@ async function openCapture(
 
 async function sendPackets(socket: PacketSocket, channel: Channel, goesOn: () => boolean): Promise<void> {
   let reported = { dropped: 0, at: 0 };
-  for (let isOver = false; ; ) {
+  for (let isOver = false; ;) {
     if (!isOver && !goesOn()) {
       isOver = true;
       socket.stop();
@@ -85,7 +85,7 @@ async function sendPackets(socket: PacketSocket, channel: Channel, goesOn: () =>
 
 function readBatch(socket: PacketSocket): Buffer {
   const blocks: Buffer[] = [];
-  for (let bytes = 0; bytes < batch.bytes && blocks.length < batch.packets; ) {
+  for (let bytes = 0; bytes < batch.bytes && blocks.length < batch.packets;) {
     const [frame] = socket.drain(1);
     if (frame === undefined) break;
     blocks.push(packetBlock(frame));

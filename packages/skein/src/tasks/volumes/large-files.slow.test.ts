@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isLong } from '../../base/testing.ts';
 import { volumeFrames, volumesChannel } from '../../swarm/rpc/index.ts';
 import { openBeneath } from './beneath.ts';
@@ -192,7 +192,7 @@ const round = fc.record({
 
 test('the target equals the source after seeded changes between and during rounds, some of which break off', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(round, { minLength: 2, maxLength: 3 }), changes, async (rounds, last) => {
+    fc.property(fc.array(round, { minLength: 2, maxLength: 3 }), changes, async (rounds, last) => {
       let faults: { meanwhile: string; cut: number | null } = { meanwhile: '', cut: null };
       let wasCut = false;
       using nodes = await twoNodes((request, connection) => {

@@ -57,7 +57,7 @@ async function controlOf(bytes: Buffer): Promise<string> {
 function membersOf(bytes: Buffer): [name: string, content: Buffer][] {
   if (bytes.toString('latin1', 0, magic.length) !== magic) throw new Error('the file has another format');
   const members: [string, Buffer][] = [];
-  for (let at = magic.length; at < bytes.length; ) {
+  for (let at = magic.length; at < bytes.length;) {
     const [, name = '', size] =
       /^([^ /]+).*?(?<=^.{48})(\d+) *`\n$/.exec(bytes.toString('latin1', at, at + headerBytes)) ?? [];
     const end = at + headerBytes + Number(size);

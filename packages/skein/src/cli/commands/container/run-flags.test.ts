@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { flagTable, parseLine } from '../../command/flags.ts';
 import { createBody, createFlags, parseDevice, portBindings } from './run-flags.ts';
 
@@ -25,9 +25,9 @@ test('publishes ports with addresses, ranges and protocols', () => {
   }
 });
 
-test('formats any set of port pairs without loss', () => {
+test('formats any set of port pairs without loss', async () => {
   const port = fc.integer({ min: 1, max: 65_535 });
-  fc.assert(
+  await fc.assert(
     fc.property(port, port, fc.constantFrom('tcp', 'udp', 'sctp'), (host, container, protocol) => {
       const bindings = portBindings([`${host}:${container}/${protocol}`]);
       assert.deepEqual(bindings, { [`${container}/${protocol}`]: [{ HostIp: '', HostPort: String(host) }] });

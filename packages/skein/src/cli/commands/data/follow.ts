@@ -24,7 +24,7 @@ export const leaveFlag =
 
 /** Repeats a request that is safe to repeat while the manager is away. */
 export async function patiently<Result>({ signal, err }: Context, request: () => Promise<Result>): Promise<Result> {
-  for (let deadline: number | undefined; ; ) {
+  for (let deadline: number | undefined; ;) {
     try {
       return await request();
     } catch (error) {

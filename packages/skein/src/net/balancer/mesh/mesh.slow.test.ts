@@ -349,7 +349,7 @@ test('IPv6 clients are forwarded with their addresses to a task that listens on 
 /** Connects to the host over IPv6 until this is the answer. */
 async function hear(from: NetworkNamespace, what: string): Promise<void> {
   let heard = '';
-  for (const deadline = Date.now() + 10_000; heard !== what && Date.now() < deadline; ) {
+  for (const deadline = Date.now() + 10_000; heard !== what && Date.now() < deadline;) {
     heard = await greeting(from, six.host, publishedPort);
     if (heard !== what) await sleep(20);
   }

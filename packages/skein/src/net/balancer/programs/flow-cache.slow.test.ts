@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Conntrack, readSysctl, tcpServerIn, writeSysctl } from '@skein/netlink';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { eventually, isLong, testSeed } from '../../../base/testing.ts';
 import { forgetUntracked } from '../../flow-cache/admission.ts';
 import { addBridge, client, defaultRoute, startBalancer, targetPort, taskAddress } from '../mesh/testing.ts';
@@ -198,10 +198,12 @@ for (const cachesFlows of [true, false])
     const { segment, gossip } = all;
     const [host, outside] = [segment.get('host'), segment.get('outside')];
     firewall(segment);
-    const [changes, traffic] = [0, 1].map(
-      (offset) => fc.sample(fc.noBias(fc.infiniteStream(fc.nat())), { seed: testSeed() + offset, numRuns: 1 })[0],
-    );
-    const pick = <T>(items: readonly T[], numbers = changes) => items[numbers?.next().value % items.length] as T;
+    const [changes, traffic] = await fc.sample(fc.noBias(fc.iterator(fc.nat(), { minLength: Infinity })), {
+      seed: testSeed(),
+      numRuns: 2,
+    });
+    const pick = <T>(items: readonly T[], numbers = changes) =>
+      items[(numbers?.next().value ?? Number.NaN) % items.length] as T;
     const others = [await addTask(all, 12), await addTask(all, 13)];
     await answers(segment, 't13');
     const links = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prefix } from '@skein/netlink';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { coveringSubnets, readSubnets } from './masqueraded-subnets.ts';
 
 test("a few subnets stay as they are, without the task's own part of the address", () => {
@@ -10,7 +10,7 @@ test("a few subnets stay as they are, without the task's own part of the address
   assert.deepEqual(readSubnets(subnets, 'ipv6'), ['fd00:1::/64']);
 });
 
-test('any number of subnets is covered by at most eight', () => {
+test('any number of subnets is covered by at most eight', async () => {
   const subnet = fc.tuple(fc.ipV4(), fc.integer({ min: 1, max: 32 })).map((parts) => parts.join('/'));
   const property = fc.property(fc.array(subnet, { maxLength: 60, size: 'max' }), (subnets) => {
     const wider = coveringSubnets(subnets);
@@ -22,7 +22,7 @@ test('any number of subnets is covered by at most eight', () => {
       );
     assert.deepEqual(readSubnets(wider, 'ipv4'), wider);
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });
 
 test('invalid subnets of other nodes never become rules', () => {

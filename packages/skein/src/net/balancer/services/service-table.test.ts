@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type BackendRecord, ServiceTable } from './service-table.ts';
 
 const network = 'n';
@@ -92,12 +92,12 @@ test('a task adopted from an earlier daemon disappears with its record', () => {
   }
 });
 
-test('if there are current tasks, only those get new flows, whatever happened before', () => {
+test('if there are current tasks, only those get new flows, whatever happened before', async () => {
   const event = fc.record({
     kind: fc.constantFrom('set', 'disable', 'lose', 'delete', 'expire'),
     task: fc.integer({ min: 1, max: 4 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 40 }), (events) => {
       const table = new ServiceTable();
       for (let task = 1; task <= 4; task++) table.setPeer(network, `peer${task}`, `10.0.0.${task + 10}`);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkNamespace, Nftables } from '@skein/netlink';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { silentLogger } from '../../../base/index.ts';
 import { fingerprint } from '../../nftables/index.ts';
 import { PortTable } from '../ports/port-table.ts';
@@ -102,11 +102,11 @@ const tables: fc.Arbitrary<DispatchTable> = fc.oneof(
   }),
 );
 
-test('the kernel lists each table as it was written, whether in one step or in several', () => {
+test('the kernel lists each table as it was written, whether in one step or in several', async () => {
   using namespace = NetworkNamespace.create(path, { loopback: true });
   try {
     using nft = Nftables.open(namespace);
-    fc.assert(
+    await fc.assert(
       fc.property(tables, tables, (before, after) => {
         const table = { family: before.family, name: before.name };
         nft.replaceTable(table, tableObjects(before));

@@ -24,7 +24,7 @@ export async function echoes(
     const client = await connectTcpIn(source, { address, port: listening.port, localAddress });
     const sent = randomBytes(size);
     const received: Buffer[] = [];
-    client.on('data', (part) => received.push(part));
+    client.on('data', (part: Buffer) => received.push(part));
     client.end(sent);
     await once(client, 'close');
     return Buffer.concat(received).equals(sent);

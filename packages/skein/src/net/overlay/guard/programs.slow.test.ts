@@ -10,7 +10,7 @@ import {
   supportedAttachment,
   TC_NEXT,
 } from '@skein/netlink';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compileRules,
   decide,
@@ -146,7 +146,7 @@ class Host implements Disposable {
   }
 }
 
-test("the kernel's verdicts on random rules are those of `skein policy check`", () => {
+test("the kernel's verdicts on random rules are those of `skein policy check`", async () => {
   const services = ['shop_api', 'shop_db', 'blog_web', 'loner'];
   const members = [...services.map(service), { ...service('shop_db'), standalone: true }, nameless];
   // Each member is on both hosts.
@@ -207,7 +207,7 @@ test("the kernel's verdicts on random rules are those of `skein policy check`", 
       }
     },
   );
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
   assert.ok(Math.min(...Object.values(seen)) > 200, `too few cases of one verdict: ${JSON.stringify(seen)}`);
 });
 

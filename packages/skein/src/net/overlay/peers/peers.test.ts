@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { diffRows, type LocalView, type Peer, PeerTable, peerOfRecord } from './peers.ts';
 
 const emptyHost: LocalView = { vtep: '172.31.1.5', addresses: new Set(), macs: new Set() };
@@ -118,7 +118,7 @@ test("this host's records, and others that claim its addresses, produce no rows"
   assert.equal(table.desiredRows(local).neighbours.size, 0);
 });
 
-test('successive changes lead to the same rows as computing them from all records', () => {
+test('successive changes lead to the same rows as computing them from all records', async () => {
   const arbitraryPeer = fc.record({
     address: fc.integer({ min: 2, max: 6 }).map((host) => `10.0.1.${host}`),
     ipv6Address: fc.option(fc.constantFrom('fd00::2', 'fd00::3'), { nil: undefined }),
@@ -127,7 +127,7 @@ test('successive changes lead to the same rows as computing them from all record
   });
   const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.option(arbitraryPeer), fc.boolean());
   const local = { vtep: '172.31.1.5', addresses: new Set(['10.0.1.2']), macs: new Set(['02:42:0a:00:01:03']) };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const table = new PeerTable();
       const rows = { neighbours: new Map<string, string>(), forwarding: new Map<string, string>() };
@@ -152,13 +152,13 @@ test('successive changes lead to the same rows as computing them from all record
   );
 });
 
-test('for any records, each address has one MAC with a VTEP, and each VTEP comes from a record', () => {
+test('for any records, each address has one MAC with a VTEP, and each VTEP comes from a record', async () => {
   const arbitraryPeer = fc.record({
     address: fc.integer({ min: 2, max: 9 }).map((host) => `10.0.1.${host}`),
     mac: fc.integer({ min: 2, max: 9 }).map((host) => `02:42:0a:00:01:0${host}`),
     vtep: fc.integer({ min: 5, max: 8 }).map((host) => `172.31.1.${host}`),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.option(arbitraryPeer))), (steps) => {
       const table = new PeerTable();
       const model = new Map<string, Peer>();
@@ -181,11 +181,11 @@ test('for any records, each address has one MAC with a VTEP, and each VTEP comes
   );
 });
 
-test('applying a diff makes the rows equal, and removes nothing without pruning', () => {
+test('applying a diff makes the rows equal, and removes nothing without pruning', async () => {
   const rows = fc
     .dictionary(fc.constantFrom('a', 'b', 'c', 'd'), fc.constantFrom('1', '2'))
     .map((o) => new Map(Object.entries(o)));
-  fc.assert(
+  await fc.assert(
     fc.property(rows, rows, fc.boolean(), (desired, actual, prune) => {
       const result = new Map<string, string>(actual);
       const changes = diffRows(desired, actual, prune);

@@ -356,7 +356,7 @@ function commandText({ Cmd: [program, ...rest] }: ExecCreate): string {
 /** Resolves when the output has ended or its client has gone, or when nothing has waited for the client twice in a row. */
 async function caughtUp(output: Readable, signal: AbortSignal): Promise<void> {
   const ended = new Promise((resolve) => output.once('close', resolve));
-  for (let idle = 0; idle < 2 && output.readable; ) {
+  for (let idle = 0; idle < 2 && output.readable;) {
     await Promise.race([ended, sleep(catchUpPollMs, undefined, { signal, ref: false })]);
     idle = output.isPaused() ? 0 : idle + 1;
   }

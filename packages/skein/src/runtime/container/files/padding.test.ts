@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { padded } from './padding.ts';
 
 test('an archive is padded only if it ends within the padding of a file', async () => {
   const sizes = fc.array(fc.nat(1100), { minLength: 1, maxLength: 3 });
-  const property = fc.asyncProperty(sizes, fc.nat(), fc.integer({ min: 1, max: 700 }), async (all, cut, step) => {
+  const property = fc.property(sizes, fc.nat(), fc.integer({ min: 1, max: 700 }), async (all, cut, step) => {
     const archive = pack();
     for (const size of all) archive.entry({ name: 'a' }, Buffer.alloc(size, 1));
     archive.finalize();

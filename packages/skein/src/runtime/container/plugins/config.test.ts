@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkeinError } from '../../../base/index.ts';
 import { defaultSettings, parseConfig, privilegesOf, requireGranted, upgraded, withSettings } from './config.ts';
 
@@ -18,7 +18,7 @@ const pluginOf = (Config: ReturnType<typeof parse>) => ({
   Settings: defaultSettings(Config),
 });
 
-test('any config is read, or refused with a reason', () => {
+test('any config is read, or refused with a reason', async () => {
   const keys = fc.constantFrom('Env', 'args', 'linux', 'MOUNTS', 'network', 'user', 'entrypoint', 'interface');
   const holds = (members: object): void => {
     try {
@@ -29,7 +29,7 @@ test('any config is read, or refused with a reason', () => {
       if (!(error instanceof SkeinError) || /privileges/.test(error.message)) throw error;
     }
   };
-  fc.assert(fc.property(fc.dictionary(keys, fc.jsonValue({ maxDepth: 2 }), { maxKeys: 2 }), holds));
+  await fc.assert(fc.property(fc.dictionary(keys, fc.jsonValue({ maxDepth: 2 }), { maxKeys: 2 }), holds));
 });
 
 test('other kinds of plugins, and a socket outside of its directory, are refused', () => {

@@ -263,7 +263,7 @@ export class ContainerStreams {
 
 async function outputEnds(output: ProcessOutput): Promise<void> {
   const deadline = performance.now() + outputTimeoutMs;
-  for (let bytes = -1; bytes < output.bytes && performance.now() < deadline; ) {
+  for (let bytes = -1; bytes < output.bytes && performance.now() < deadline;) {
     bytes = output.bytes;
     const timer = new AbortController();
     const silence = sleep(silenceMs, undefined, { signal: timer.signal, ref: false }).catch(() => undefined);

@@ -226,7 +226,7 @@ test('the pieces of a long line have one ID and time, also across a restart of t
 test('with fluentd-request-ack, a message counts as sent only when the server has confirmed it', async (t) => {
   const options = { 'fluentd-request-ack': 'true', 'fluentd-read-timeout': '1m' };
   const server = createServer((socket) => {
-    socket.on('data', (data) => {
+    socket.on('data', (data: Buffer) => {
       const [, , { log }, { chunk }] = decode(data) as [string, number, { log: string }, { chunk: string }];
       if (log === 'lost') socket.end();
       else socket.write(encode({ ack: chunk }));

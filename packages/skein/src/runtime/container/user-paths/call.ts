@@ -77,7 +77,7 @@ export class PathCall<Args extends unknown[], Result> {
     patienceMs: number | undefined,
     signal: AbortSignal,
   ): Promise<never> {
-    for (let quietMs = 0; quietMs < this.#longestQuietMs; ) {
+    for (let quietMs = 0; quietMs < this.#longestQuietMs;) {
       const { chunks } = progress;
       await sleep(lookMs, undefined, { signal });
       if (progress.chunks === chunks)

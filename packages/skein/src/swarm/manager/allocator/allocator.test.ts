@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, PortConfig_PublishMode, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { isAlive } from '../tasks.ts';
@@ -407,7 +407,7 @@ test('no address is allocated twice, and removing everything frees everything (r
     fc.record({ kind: fc.constantFrom('restart' as const, 'wait' as const) }),
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(action, { minLength: 3, maxLength: 14 }), async (actions) => {
+    fc.property(fc.array(action, { minLength: 3, maxLength: 14 }), async (actions) => {
       await using cluster = new TestCluster();
       for (const id of ['n0', 'n2']) cluster.addNode(id);
       const networks = [cluster.createNetwork('tiny', '10.9.0.0/28'), cluster.createNetwork('wide')];

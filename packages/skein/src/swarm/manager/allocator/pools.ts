@@ -87,7 +87,7 @@ function firstFreeOf(pools: readonly Subnet[], size: number, taken: readonly Sub
 /** Skips each taken subnet in one step. */
 function freeSubnetFrom(pool: Subnet, from: Address, size: number, taken: readonly Subnet[]): Subnet | undefined {
   if (size < pool.prefix) return undefined;
-  for (let at = alignUp(from, size); at <= lastAddress(pool); ) {
+  for (let at = alignUp(from, size); at <= lastAddress(pool);) {
     const candidate = subnetAt(at, size);
     const clash = taken.find((subnet) => overlaps(candidate, subnet));
     if (!clash) return candidate;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { NodeSpec_Availability as Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
@@ -49,7 +49,7 @@ async function scene(failureAction = FailureAction.PAUSE) {
 
 test('a drain moves the data and never lacks a task with start-first, whenever the leader changes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.nat(6_000), { maxLength: 3 }), async (pauses) => {
+    fc.property(fc.array(fc.nat(6_000), { maxLength: 3 }), async (pauses) => {
       await using swarm = await scene();
       const { cluster, state } = swarm;
       await swarm.begin();

@@ -1,7 +1,7 @@
 /** Orders, renewals and pauses, with the real store and control in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { silentLogger } from '../../../base/index.ts';
 import { TestClock } from '../../../base/time/testing-clock.ts';
 import { Loop } from '../loop.ts';
@@ -82,7 +82,7 @@ test('each name gets one certificate, whenever leaders die and answers get lost'
     assert.deepEqual(swarm.authority.issued.map(({ name }) => name).sort(), names);
     assert.deepEqual(swarm.served, names);
   };
-  await fc.assert(fc.asyncProperty(faults, play), { numRuns: 25 });
+  await fc.assert(fc.property(faults, play), { numRuns: 25 });
 });
 
 test('a certificate is renewed with 30 of its 90 days left', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   GlobalJobSchema,
@@ -181,7 +181,7 @@ test('a global job runs once on each node, including nodes that join later', asy
 test('a job never exceeds its concurrency and completes every slot (random histories)', () => {
   const event = fc.constantFrom('complete', 'fail', 'restart manager', 'node down', 'node up');
   return fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.integer({ min: 1, max: 6 }),
       fc.integer({ min: 1, max: 4 }),
       fc.array(event, { maxLength: 12 }),

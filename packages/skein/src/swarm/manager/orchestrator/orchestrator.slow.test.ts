@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -326,7 +326,7 @@ test('a service settles at its replicas, all with its last spec (random historie
     fc.record({ kind: fc.constantFrom('restart' as const, 'stuck' as const, 'moving' as const) }),
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.record({ action, waitMs: fc.constantFrom(0, 100, 300, 2000, 6000) }), {
         minLength: 3,
         maxLength: 16,

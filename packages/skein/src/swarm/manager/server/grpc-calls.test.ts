@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
@@ -40,7 +40,7 @@ async function startsByTurn(subject: CertificateSubject | undefined): Promise<st
   const peer = { address: '127.0.0.1', subject, ping: async () => true };
   const contextValues = () => createContextValues().set(peerKey, peer);
   const caller = { budget: new CallBudget(defaultLimits.nodeCalls), contextValues };
-  const server = createServer().on('stream', (call, headers) => calls.serve(call, headers, caller));
+  const server = createServer().on('stream', (call: ServerHttp2Stream, headers) => calls.serve(call, headers, caller));
   closing.defer(() => server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const baseUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect, createServer } from 'node:http2';
+import { connect, createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
@@ -159,7 +159,7 @@ test('a call ends when its client disconnects without reading the answer', async
   });
   const budget = new CallBudget({ ...defaultLimits.nodeCalls, calls: 1 });
   const server = createServer();
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     void calls.serve(stream, headers, { budget, contextValues: createContextValues });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

@@ -15,7 +15,7 @@ export class MessageMeter {
   }
 
   add(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const taken = this.#prefixRead < prefixBytes ? this.#readPrefix(chunk, at) : this.#skipBody(chunk.length - at);
       at += taken;
       this.#unfinished += taken;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { clone, create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SkeinError } from '../../../base/index.ts';
 import {
   EndpointSpec_ResolutionMode,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { DurationSchema } from '@bufbuild/protobuf/wkt';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { delay, hasCode } from '../../../base/index.ts';
 import { VolumeMoveSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { Mount_Type, MountSchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
@@ -207,7 +207,7 @@ test('no write is lost in a seeded series of moves with several faults each', as
   const move = fc.record({ target: fc.nat(1), plan: fc.array(fault, { minLength: 2, maxLength: 8 }) });
   const moves = fc.array(move, { minLength: 1, maxLength: 3 });
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom('wait', 'share'), moves, async (policy, series) => {
+    fc.property(fc.constantFrom('wait', 'share'), moves, async (policy, series) => {
       await using cluster = await MovingCluster.with(database(policy));
       for (const { target, plan } of series) {
         const to = ['n1', 'n2', 'n3'].filter((id) => !cluster.validOn('data').includes(id))[target] ?? assert.fail();

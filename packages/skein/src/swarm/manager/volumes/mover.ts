@@ -149,7 +149,7 @@ export class Mover implements Disposable {
     if (move.phase === Phase.COPY) {
       await this.#untilImagesArrive(move, signal);
       await this.#untilJobsEnd(move, signal);
-      for (const durations: number[] = []; needsAnotherRound(durations); ) {
+      for (const durations: number[] = []; needsAnotherRound(durations);) {
         const begun = clock.elapsed();
         await this.#copy(move, false, signal);
         worked();

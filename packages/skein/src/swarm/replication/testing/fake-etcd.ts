@@ -59,7 +59,7 @@ export class FakeEtcd {
   }
 
   async *#watch(after: bigint, signal: AbortSignal): AsyncIterable<Revision> {
-    for (let next = Number(after); ; ) {
+    for (let next = Number(after); ;) {
       const revision = this.history[next];
       if (revision) next++;
       await turn();

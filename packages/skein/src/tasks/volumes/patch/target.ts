@@ -117,7 +117,7 @@ function writeChunk(file: FileHandle, offset: number, payload: Buffer): void {
 }
 
 function writeWhole({ fd }: FileHandle, position: number, data: Buffer): void {
-  for (let done = 0; done < data.length; ) done += writeSync(fd, data, done, data.length - done, position + done);
+  for (let done = 0; done < data.length;) done += writeSync(fd, data, done, data.length - done, position + done);
 }
 
 function writeZeros(file: FileHandle, position: number, length: number): void {
