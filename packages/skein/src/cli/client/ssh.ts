@@ -53,7 +53,10 @@ export class SshConnection extends Duplex {
       if (status === 0) return void this.push(null);
       const remedy = status === notFound ? ' (this machine needs ssh, and the other one needs skein in its PATH)' : '';
       // That advice is for someone at the other machine.
-      const reason = said.trim().replace(/Start it with: skein daemon.*/s, 'See "systemctl status skein" there');
+      const reason = said
+        .replaceAll('\r', '')
+        .trim()
+        .replace(/Start it with: skein daemon.*/s, 'See "systemctl status skein" there');
       this.destroy(new Error(`ssh ended with ${signal ?? `status ${status}`}: ${reason}${remedy}`));
     });
   }

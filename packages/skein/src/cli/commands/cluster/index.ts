@@ -1,6 +1,6 @@
 /** `skein cluster …`: installs, extends and upgrades a swarm from another machine, over ssh. */
 import { CommandError } from '../../../base/command-error.ts';
-import { command } from '../../command/command.ts';
+import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { formatFlag } from '../flags.ts';
 import { checkName, roleFlags, roleOf } from '../role-flags.ts';
@@ -19,10 +19,10 @@ const interfaceFlag =
   "--interface string  The swarm's network: an interface such as eth1, or a subnet such as 10.0.0.0/24";
 const nameFlag = '--name string=cluster  Name of the context to save';
 const packageFlag =
-  "--package list  Skein's Debian package: a file, a directory or a URL (default: the current directory, or dist)";
+  "--package list  Skein's Debian package: a file, a directory or a URL (default: the current directory, dist, or where this command came from)";
 
-const joinOptions = (flags: Flags): JoinOptions => ({
-  sources: flags.changed('package') ? flags.list('package') : [defaultSource()],
+const joinOptions = (context: Context, flags: Flags): JoinOptions => ({
+  sources: flags.changed('package') ? flags.list('package') : [defaultSource(context)],
   isDryRun: flags.on('dry-run'),
 });
 
@@ -44,7 +44,7 @@ const create = command(
     if (flags.changed('data-path') && !dataPath)
       throw new CommandError(`invalid --data-path "${flags.text('data-path')}": use vxlan or wireguard`);
     await createCluster(context, urls, {
-      ...joinOptions(flags),
+      ...joinOptions(context, flags),
       name: flags.text('name'),
       dataPath,
       link: linkOf(flags),
@@ -56,7 +56,7 @@ const add = command(
   'add [OPTIONS] ssh://HOST',
   'Install Skein on a server, and add it to the swarm',
   `${dryRunFlag}\n${interfaceFlag}\n${packageFlag}`,
-  (context, flags, [url = '']) => addHost(context, url, { ...joinOptions(flags), link: linkOf(flags) }),
+  (context, flags, [url = '']) => addHost(context, url, { ...joinOptions(context, flags), link: linkOf(flags) }),
 );
 
 const connect = command(
@@ -88,7 +88,7 @@ const upgrade = command(
   --skip strings   Go on even if these checks of the doctor fail
   `,
   (context, flags) =>
-    upgradeCluster(context, { ...joinOptions(flags), backup: flags.text('backup'), skip: flags.list('skip') }),
+    upgradeCluster(context, { ...joinOptions(context, flags), backup: flags.text('backup'), skip: flags.list('skip') }),
 );
 
 const reboot = command(

@@ -1,9 +1,11 @@
 /** Puts Skein's package on a host, and installs it. Both steps may be interrupted and repeated. */
 import { hash } from 'node:crypto';
+import { posix } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { shellWord } from '../../../base/text/shell-word.ts';
-import type { Package } from './deb.ts';
-import { type Server, socketPath, waitMark } from './server.ts';
+import { type Package, readPackage } from './deb.ts';
+import { installedProgram, type Server, socketPath, waitMark } from './server.ts';
 
 export const installLock = '/run/skein-install.lock';
 export const installSeconds = 30 * 60;
@@ -14,7 +16,7 @@ const uploadMs = 2 * 60 * 60_000;
 const checkMs = 120_000;
 const chunkBytes = 256 * 1024;
 
-const pathOf = ({ version, architecture }: Package): string =>
+const pathOf = ({ version, architecture }: Pick<Package, 'version' | 'architecture'>): string =>
   `${packageDirectory}/skein_${version}_${architecture}.deb`;
 
 /** Copies the package to the host, unless it is there. */
@@ -41,6 +43,19 @@ export async function upload(server: Server, deb: Package, onProgress: (percent:
   await server.run(`${matches(part)} || { ${damaged}; }\nchmod 644 ${part}\nmv ${part} ${path}`, checkMs);
 }
 
+/** @returns the package that `upload` has left on a host, or undefined if it is not there. */
+export async function packageOn(
+  server: Server,
+  wanted: Pick<Package, 'version' | 'architecture'>,
+): Promise<Package | undefined> {
+  const path = pathOf(wanted);
+  const { input, output, ended } = server.start('sh -s', uploadMs);
+  input.end(`[ ! -e ${shellWord(path)} ] || { echo begin; base64 ${shellWord(path)}; }`);
+  // A login shell may print something first.
+  const [, [, encoded]] = await Promise.all([ended, text(output).then((all) => all.split(/^begin$/m))]);
+  return encoded ? await readPackage(`${server.name}:${path}`, Buffer.from(encoded, 'base64')) : undefined;
+}
+
 /** A new server runs apt by itself at first. `apt-get update` does not wait for it. If a source fails, the installation decides. */
 const updateLists = `
 if command -v cloud-init; then
@@ -55,10 +70,14 @@ for attempt in $(seq 120); do
   sleep 5
 done`;
 
-/** The daemon starts its own etcd, so the package's service must not run. */
+const etcdPreset = '/run/systemd/system-preset/00-skein.preset';
+
+/** The daemon starts its own etcd, so the package's service must not run. Older systems ignore the preset, and start it. */
 const withEtcd = `
 if ! command -v etcd; then
-  systemctl mask etcd.service
+  mkdir -p ${posix.dirname(etcdPreset)}
+  echo 'disable etcd.service' >${etcdPreset}
+  trap 'rm ${etcdPreset}; ! command -v etcd || systemctl disable --quiet --now etcd.service || exit 1' EXIT
   set -- "$@" etcd-server
 fi`;
 
@@ -98,7 +117,7 @@ systemctl enable skein
 # policy-rc.d may have kept the package from starting the daemon.
 runs() {
   systemctl is-active --quiet skein &&
-    [ "$(skein --version)" = "$(timeout 90 skein --host unix://${socketPath} version --format 'Skein version {{.Server.Version}}')" ]
+    [ "$(${installedProgram} --version)" = "$(timeout 90 ${installedProgram} --host unix://${socketPath} version --format 'Skein version {{.Server.Version}}')" ]
 }
 runs || { systemctl restart skein && runs; } || { journalctl _SYSTEMD_UNIT=skein.service --lines 8 --output cat --no-pager; exit 1; }
 touch "$1"

@@ -9,7 +9,7 @@ import { install } from './install.ts';
 import { candidateOf, isMember, type JoinRequest, nodeOf, planJoin, readSwarm } from './join-plan.ts';
 import { type DataPath, managerPort, type Network } from './network.ts';
 import { setRole, untilHealthy, untilManaging, updateNode } from './nodes.ts';
-import { packageFor, packagesFor } from './packages.ts';
+import { packageFor, packagesFor, packagesForNewcomer } from './packages.ts';
 import { announce, endWithDoctor, HostLines, resumably } from './report.ts';
 import {
   candidatesAmong,
@@ -96,10 +96,10 @@ export async function addHost(context: Context, url: string, { sources, isDryRun
     .flatMap((node) => sshOf(node) ?? [])
     .map((each) => owner.use(new Server(each, context)))
     .filter(({ name }) => name !== server.name);
-  const surveyed = await surveyAll(context, [server, ...others]);
-  const hosts = surveyed.slice(0, 1);
-  const packages = await packagesFor(context, hosts, sources);
-  const request = { hosts, witnesses: surveyed.slice(1), existing, packages, dataPath: undefined, link };
+  const [host, ...witnesses] = await surveyAll(context, [server, ...others]);
+  if (!host) throw new Error(`${server.name} was not surveyed`);
+  const packages = await packagesForNewcomer(context, host, witnesses, sources);
+  const request = { hosts: [host], witnesses, existing, packages, dataPath: undefined, link };
   const plan = await planJoin(context, request);
   if (!announce(context, plan, isDryRun)) return;
   await resumably(context, async () => {

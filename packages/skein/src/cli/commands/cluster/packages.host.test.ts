@@ -7,8 +7,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CommandError } from '../../../base/command-error.ts';
 import { compareVersions, readPackage } from './deb.ts';
 import { defaultSource, loadPackages } from './packages.ts';
@@ -26,12 +27,16 @@ function build(directory: string, version: string, architecture: string, compres
   return file;
 }
 
+const unknown = { place: undefined, key: undefined };
+const silent = { out: new PassThrough().resume(), err: new PassThrough().resume() };
+
 async function load(sources: string[], ...architectures: string[]): Promise<string[]> {
-  const packages = await loadPackages(sources, architectures, new AbortController().signal);
+  const loader = { ...silent, environment: {}, signal: new AbortController().signal, origin: unknown };
+  const packages = await loadPackages(sources, architectures, loader);
   return [...packages.values()].map(({ architecture, version, glibc }) => `${architecture} ${version} ${glibc}`).sort();
 }
 
-test('versions compare as in dpkg', () => {
+test('versions compare as in dpkg', async () => {
   const part = fc.string({ unit: fc.constantFrom(...'0019a~+.'), maxLength: 4 });
   const version = fc
     .tuple(fc.constantFrom('', '', '1:'), part, fc.option(part))
@@ -40,18 +45,21 @@ test('versions compare as in dpkg', () => {
     const relation = ['lt', 'eq', 'gt'][Math.sign(compareVersions(a, b)) + 1] ?? '';
     return spawnSync('dpkg', ['--compare-versions', a, relation, b]).status === 0;
   };
-  fc.assert(fc.property(version, version, agrees), { numRuns: 100 });
+  await fc.assert(fc.property(version, version, agrees), { numRuns: 100 });
 });
 
 test('each architecture gets the newest package, and all get the same version', async () => {
   const old = build('dist', '0.3.0~dev+9', 'amd64', 'gzip');
   build('dist', '0.3.0+1', 'amd64');
   const arm = build('dist', '0.3.0+1', 'arm64', 'none');
-  assert.deepEqual(await load([defaultSource(folder)], 'amd64', 'arm64'), ['amd64 0.3.0+1 2.35', 'arm64 0.3.0+1 2.35']);
+  assert.deepEqual(await load([defaultSource(silent, folder, unknown)], 'amd64', 'arm64'), [
+    'amd64 0.3.0+1 2.35',
+    'arm64 0.3.0+1 2.35',
+  ]);
   assert.deepEqual(await load([old, arm], 'amd64'), ['amd64 0.3.0~dev+9 2.35']);
   await assert.rejects(load([old, arm], 'amd64', 'arm64'), /all hosts need the same version/);
   await assert.rejects(load([old], 'arm64'), /found no package for arm64 .*npm run package/s);
-  assert.throws(() => defaultSource(join(folder, 'tree')), /found no skein_VERSION.*--package/s);
+  assert.throws(() => defaultSource(silent, join(folder, 'tree'), unknown), /found no skein_VERSION.*--package/s);
 });
 
 test('another package, or a damaged one, is refused', async () => {
@@ -64,7 +72,7 @@ test('another package, or a damaged one, is refused', async () => {
     const changed = Buffer.from(bytes).fill(value, at, at + 1);
     await readPackage('changed', changed).catch((error: unknown) => assert.ok(error instanceof CommandError));
   };
-  await fc.assert(fc.asyncProperty(fc.nat(bytes.length - 1), fc.nat(255), survives));
+  await fc.assert(fc.property(fc.nat(bytes.length - 1), fc.nat(255), survives));
 });
 
 test("a URL names a package, or a release's directory with its checksums", async () => {

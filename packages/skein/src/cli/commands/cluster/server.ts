@@ -19,6 +19,8 @@ const cloudRefusal = 142;
 /** Every login shell reads these words alike. */
 const asRoot = `sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh`;
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
+/** The package's command. Another version, from the install script, may come first on the PATH. */
+export const installedProgram = '/usr/bin/skein';
 export const socketPath = '/run/skein.sock';
 /** Begins a line in which a script says what it waits for. */
 export const waitMark = 'waiting=';

@@ -4,7 +4,7 @@ import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { Info, SwarmInfo } from '../../../base/engine-api/index.ts';
 import type { Context } from '../../command/command.ts';
 import { installLock, installSeconds } from './install.ts';
-import { type Server, socketPath, waitMark } from './server.ts';
+import { installedProgram, type Server, socketPath, waitMark } from './server.ts';
 
 export interface Facts {
   readonly hostname: string;
@@ -75,8 +75,8 @@ else apt-cache policy etcd-server | sed -n 's/^ *Candidate: /etcd=/p'; fi
 dpkg-query --show --showformat '\${db:Status-Status}=\${Version}\\n' skein | grep ^installed=
 [ -z "$(ls -A /var/lib/skein/swarm)" ] || echo swarmFiles=yes
 if systemctl is-active --quiet skein; then
-  echo "program=$(skein --version)"
-  printf 'info=%s\\n' "$(timeout 60 skein --host unix://${socketPath} info --format '{{json .}}')"
+  echo "program=$(${installedProgram} --version)"
+  printf 'info=%s\\n' "$(timeout 60 ${installedProgram} --host unix://${socketPath} info --format '{{json .}}')"
 fi
 # Whole seconds, because uutils' date ignores the width of %3N.
 echo "time=$(date +%s)"`;

@@ -17,6 +17,7 @@ import { install, packageDirectory } from './install.ts';
 import type { JoinOptions } from './join.ts';
 import { type Existing, nodeOf, readSwarm } from './join-plan.ts';
 import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
+import { updateAdvice } from './origin.ts';
 import { packageFor, packagesFor } from './packages.ts';
 import { announce, examine, HostLines, resumably } from './report.ts';
 import { isManager, problemOf, upgradeOrder } from './roles.ts';
@@ -54,7 +55,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     deb: packageFor(host, packages),
   }));
   const due = members.filter(({ facts, deb }) => facts.installed !== deb.version || !facts.isCurrent);
-  const version = members[0]?.deb.version;
+  const version = members[0]?.deb.version ?? '';
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
   const wanted = options.backup || settingsPath(environment, 'skein-backups', `swarm-${time}.tar`);
   // The file of an interrupted run has the only state from before the upgrade.
@@ -90,7 +91,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
       });
     }
   });
-  out.write(`${reportText(report)}All hosts run Skein ${version}.\n`);
+  out.write(`${reportText(report)}All hosts run Skein ${version}.\n${updateAdvice(version)}`);
   await finish(context, manager, existing);
 }
 
