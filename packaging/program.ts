@@ -17,7 +17,7 @@ import { licenceOf, licencesFile } from './licences.ts';
 import { type BuildVersion, versionFile } from './version.ts';
 
 export const root = resolve(import.meta.dirname, '..');
-const cache = join(root, 'node_modules/.cache/package');
+export const cache = join(root, 'node_modules/.cache/package');
 if (!existsSync(join(root, versionFile))) throw new Error(`${versionFile} is missing: run npm run build`);
 export const build = JSON.parse(readFileSync(join(root, versionFile), 'utf8')) as BuildVersion;
 

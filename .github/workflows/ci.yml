@@ -129,13 +129,21 @@ jobs:
           fi
       - uses: ./.github/actions/debian
         with:
-          command: npm run package && cd dist && sha256sum -- *.deb >SHA256SUMS
+          command: sh scripts/setup.sh --package && npm run build
+      # A step of its own, so that the tools of the build do not get the key.
+      - uses: ./.github/actions/debian
+        env:
+          SKEIN_PACKAGE_URL: ${{ github.server_url }}/${{ github.repository }}/releases/latest/download
+          SKEIN_SIGNING_KEY: ${{ secrets.SKEIN_SIGNING_KEY }}
+        with:
+          command: >-
+            : "${SKEIN_SIGNING_KEY:?add this secret, as docs/internals/releasing.md describes}" &&
+            env -u SKEIN_SIGNING_KEY sh scripts/setup.sh --package &&
+            node --conditions=source packaging/build.ts
       - uses: actions/upload-artifact@v4
         with:
           name: packages
-          path: |
-            dist/*.deb
-            dist/SHA256SUMS
+          path: dist/
           if-no-files-found: error
 
   # A job of its own, so that no dependency's code runs with the right to write.
@@ -155,4 +163,4 @@ jobs:
         run: |
           sha256sum --check SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "Skein ${GITHUB_REF_NAME#v}" \
-            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." ./*.deb SHA256SUMS
+            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." ./*

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { CommandError, eventually, skeinBinary } from '../support/cluster.ts';
 import { commandsOf, fileOf } from '../support/guide.ts';
 import { layerOf, writeImages } from '../support/images.ts';
+import { shopWithPort } from '../support/readme-shop.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
 import { startLab } from './parts.ts';
 
@@ -57,7 +58,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
 
   await writeStandIns(directory.path);
   await type('node1', 'docker load -i images.tar');
-  const shop = fileOf('README.md#install-a-cluster', 'yaml');
+  const shop = shopWithPort();
 
   await context.test('README: three servers become a cluster, and run the shop', async () => {
     const [init = '', joinSwarm = ''] = commandsOf('docs/start/installation.md#by-hand', 2).map(inLab);

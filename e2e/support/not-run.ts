@@ -1,9 +1,10 @@
 /** The commands of the README and the guides that no test takes from their page, and why. */
 export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, reason: string]> = [
   ['README.md#skein', /^npm (run demo|test)$/, 'They build the checkout. npm run test:fresh runs both'],
+  ['README.md#install-a-cluster', /^npm run package/, 'It changes this machine. npm run test:fresh runs it'],
   ['docs/start/installation.md#by-hand', /^apt /, 'A lab has no systemd. The upgrade tests install the package'],
   ['docs/start/tutorial.md', /^skein trace /, 'It needs a fault. The demo injects it, and runs this trace'],
-  ['docs/start/installation.md', /^npm /, 'They change this machine. The long run installs into a temporary prefix'],
+  ['docs/reference/client.md', /^npm /, 'They change this machine. The long run installs into a temporary prefix'],
   ['docs/guides/backups.md', /^apt install restic$/, 'It changes this machine. scripts/setup.sh installs restic'],
   ['docs/guides/building.md#a-builder-of-your-own', /./, "BuildKit's image needs the internet"],
   ['docs/guides/client.md', /^skein login /, 'It asks for the password on a terminal, and needs a registry'],

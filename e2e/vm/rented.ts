@@ -34,26 +34,35 @@ echo 'deb [trusted=yes] file:/tmp/share ./' >/etc/apt/sources.list`;
 
 /** The machines take the next addresses of the Ethernet, the laptop last. */
 export async function rentServers(ethernet: Ethernet, count: number): Promise<Rented> {
-  const servers = await Promise.all(Array.from({ length: count }, () => ethernet.bootContainer()));
-  for (const server of servers) for (const file of readdirSync(archive)) server.give(join(archive, file), file);
-  await Promise.all(servers.map((server) => server.run(`set -e\n${empty}`)));
+  const servers = await bootEmptyServers(ethernet, count);
   return { servers, laptop: await bootLaptop(ethernet, servers) };
 }
 
-/** Also starts sshd on the servers, with the laptop's key. */
+export async function bootEmptyServers(ethernet: Ethernet, count: number): Promise<Container[]> {
+  const servers = await Promise.all(Array.from({ length: count }, () => ethernet.bootContainer()));
+  for (const server of servers) for (const file of readdirSync(archive)) server.give(join(archive, file), file);
+  await Promise.all(servers.map((server) => server.run(`set -e\n${empty}`)));
+  return servers;
+}
+
 export async function bootLaptop(ethernet: Ethernet, servers: readonly Server[]): Promise<Container> {
   const debianPackage = buildPackage();
   const laptop = await ethernet.bootContainer('laptop');
+  await giveAccess(laptop, servers);
+  laptop.give(debianPackage, 'skein.deb');
+  await laptop.run('cp /tmp/share/skein.deb .');
+  await installClient(laptop, ethernet.folder);
+  return laptop;
+}
+
+/** Starts sshd on the servers, with a key in the laptop's `/root/.ssh`. */
+export async function giveAccess(laptop: Container, servers: readonly Server[]): Promise<void> {
   const machines = [...servers, laptop];
   const hosts = ['127.0.0.1 localhost', ...machines.map(({ address, name }) => `${address} ${name}`)].join('\n');
   await Promise.all(machines.map((machine) => machine.run(`set -e\n${forget}\necho '${hosts}' >/etc/hosts`)));
   const key = await laptop.run("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519 && cat .ssh/id_ed25519.pub");
   const knownHosts = await Promise.all(servers.map((server) => handOver(server, key.trim())));
   await laptop.run(`echo '${knownHosts.join('\n')}' >.ssh/known_hosts`);
-  laptop.give(debianPackage, 'skein.deb');
-  await laptop.run('cp /tmp/share/skein.deb .');
-  await installClient(laptop, ethernet.folder);
-  return laptop;
 }
 
 /** @returns the server's line for known_hosts. */

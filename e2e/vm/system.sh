@@ -1,5 +1,6 @@
 #!/bin/sh
-# Unpacks the files of a Debian release with what Skein's package depends on. Usage: system.sh RELEASE[/arm64]
+# Unpacks the files of a Debian release with what Skein's package depends on. Usage: system.sh RELEASE[/arm64] [laptop]
+# A laptop gets only curl and ssh instead.
 # Does so once, and again after changes of this script or of the dependencies. No script of a package runs, so the release
 # may be for another processor. Then it gets its own kernel, too.
 set -eu
@@ -7,12 +8,13 @@ release=$1
 here=$(dirname "$(readlink -f "$0")")
 archive=$here/../../scripts/debian-archive.sh
 control=$here/../../packaging/debian/control
-system=$here/../../node_modules/.cache/vm/system-$(echo "$release" | tr / -)
+system=$here/../../node_modules/.cache/vm/system-$(echo "$release" | tr / -)${2:+-$2}
 recipe=$(cat "$0" "$here/ram-disk.sh" "$control" | sha256sum)
 if [ "$(cat "$system/made-by" 2>/dev/null)" = "$recipe" ]; then exit; fi
 
 dependencies=$(sed -n '/^Depends: /{s///; s/ *[|(][^,]*//g; s/,//g; p}' "$control")
-essential="base-files base-passwd bash coreutils dash diffutils dpkg findutils grep hostname libc-bin mount sed tar util-linux"
+[ -z "${2:-}" ] || dependencies="apt curl openssh-client"
+essential="base-files base-passwd bash coreutils dash diffutils dpkg findutils grep gzip hostname libc-bin mount sed tar util-linux"
 kernel=
 case $release in */*) kernel=$(sh "$archive" kernel "$release") ;; esac
 # shellcheck disable=SC2086 # lists of package names

@@ -10,9 +10,9 @@ const cache = resolve(import.meta.dirname, '../../node_modules/.cache/vm');
 const commandTimeoutMs = 1_800_000;
 
 /** @param release such as `unstable` or `trixie/arm64`. @returns the folder with its files. */
-export function unpackSystem(release: string): string {
-  execFileSync('sh', [join(import.meta.dirname, 'system.sh'), release], { stdio: 'inherit' });
-  return join(cache, `system-${release.replace('/', '-')}`);
+export function unpackSystem(release: string, ...kind: ['laptop'] | []): string {
+  execFileSync('sh', [join(import.meta.dirname, 'system.sh'), release, ...kind], { stdio: 'inherit' });
+  return join(cache, ['system', release.replace('/', '-'), ...kind].join('-'));
 }
 
 export class Arm64Machine extends Machine {

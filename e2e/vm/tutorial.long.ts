@@ -58,6 +58,15 @@ async function build(laptop: Container, internet: Internet): Promise<void> {
   assert.ok((await laptop.run('skein run --rm app cat /seen')).includes(`Address: ${internet.address}\n`));
 }
 
+async function deployReadme(laptop: Container): Promise<void> {
+  const [, deploy, list, doctor = ''] = commandsOf('README.md#install-a-cluster', 4);
+  await laptop.run(`mkdir readme; cat >readme/shop.yml <<'END'\n${fileOf('README.md#install-a-cluster', 'yaml')}END`);
+  assert.match(await laptop.run(`cd readme && ${deploy} && ${list}`, commandMs), /shop_web .* 1\/1 /);
+  assert.equal(await laptop.run('curl -fsS https://shop.example.com'), 'www');
+  await laptop.run(doctor, commandMs);
+  await laptop.run('skein stack rm --detach=false shop', commandMs);
+}
+
 /** Follows docs/operations/access.md with a login that needs sudo. core/ci-runner.long.ts runs the whole job. */
 async function deployFromCi(laptop: Container): Promise<void> {
   const [keygen, secret, grant, , revoke = ''] = commandsOf('docs/operations/access.md#a-key-for-ci', 5);
@@ -122,6 +131,7 @@ function reader(
     },
     'node1 dies': async () => {
       await context.test('the laptop builds an image', () => build(laptop, internet));
+      await context.test("the README's shop has HTTPS", () => deployReadme(laptop));
       await context.test('a key of CI deploys its stack, and nothing else', () => deployFromCi(laptop));
       await servers[0]?.[Symbol.asyncDispose]();
     },

@@ -15,8 +15,10 @@ step 'git clone --quiet . /home/user; cp /root/.npmrc /home/user; chown -R nobod
   HOME=$PWD setpriv --reuid=nobody --regid=nogroup --clear-groups npm run test:unit'
 step 'npm run demo'
 step 'npm test'
-install=$(sed -n "s|^\(npm install .*git+file://\)/path/to/skein$|\1$PWD|p" docs/start/installation.md)
-step "cd /; ${install:?docs/start/installation.md has no installation from git}; skein lab up --nodes 1; skein lab down"
+install=$(sed -n "s|^\(npm install .*git+file://\)/path/to/skein$|\1$PWD|p" docs/reference/client.md)
+step "cd /; ${install:?docs/reference/client.md has no installation from git}; skein lab up --nodes 1; skein lab down"
+package=$(grep '^npm run package' README.md)
+step "npm uninstall --global skein-workspace; ${package:?the README does not build the packages}; skein --version"
 step 'sh scripts/setup.sh --full'
 printf '\ntest:fresh: commit %s, npm %s\n%s' "$(git rev-parse --short HEAD)" "$(npm --version)" "$summary"
 exit "$failed"

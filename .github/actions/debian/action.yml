@@ -22,6 +22,7 @@ runs:
       run: |
         node="$(dirname "$(dirname "$(command -v node)")")"
         docker run --rm --init --privileged --cgroupns=host --env CI=true --env COMMAND \
+          --env SKEIN_PACKAGE_URL --env SKEIN_SIGNING_KEY \
           --volume "$PWD:/skein" --workdir /skein \
           --volume "$node:/opt/node:ro" --volume "$(command -v micromamba):/usr/local/bin/micromamba:ro" \
           --volume /lib/modules:/lib/modules:ro --volume /tmp --volume /var/tmp --volume /var/lib/skein-lab \

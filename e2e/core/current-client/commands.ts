@@ -1,7 +1,7 @@
 /** Everyday commands. They follow the story, whose service `test` still runs. */
 import assert from 'node:assert/strict';
 import { type Cluster, eventually } from '../../support/cluster.ts';
-import { fileOf } from '../../support/guide.ts';
+import { shopWithPort } from '../../support/readme-shop.ts';
 import { part } from '../parts.ts';
 
 /** A line for the shell, and what it has to print. */
@@ -17,7 +17,7 @@ async function play(cluster: Cluster, steps: readonly Step[]): Promise<void> {
 }
 
 export const stack = part("the README's stack is deployed, changed and removed", async ({ cluster }) => {
-  const file = fileOf('README.md#install-a-cluster', 'yaml');
+  const file = shopWithPort();
   const deploy = (input: string) =>
     cluster.mustAsync('node1', 'docker stack deploy --detach --resolve-image never -c - shop', { input });
   const hasReplicas = (count: number) =>

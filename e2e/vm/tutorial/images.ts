@@ -36,7 +36,11 @@ export async function writeTutorialImages(directory: string): Promise<Image[]> {
   const path = `PATH=${programs}:/usr/bin:/bin`;
   return [
     await writeProxyImage(directory),
-    { name: 'nginx:1', layers: [base, nginx], config: { Env: [path], Cmd: ['sh', '-ec', startNginx] } },
+    ...['nginx:1', 'nginx:latest', 'redis:latest'].map((name) => ({
+      name,
+      layers: [base, nginx],
+      config: { Env: [path], Cmd: ['sh', '-ec', startNginx] },
+    })),
     {
       name: 'postgres:17',
       layers: [base, database],
