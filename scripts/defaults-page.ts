@@ -1,4 +1,4 @@
-/** The table of docs/operations/defaults.md. */
+/** The table of docs/reference/defaults.md. */
 import { defaults, wordOf } from '../packages/skein/src/base/defaults.ts';
 
 export function defaultsTable(): string {

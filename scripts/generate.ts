@@ -75,7 +75,7 @@ write('docs/openapi.yaml', openApiDocument());
 
 /** Pages with generated tables between two marks. */
 const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
-  ['docs/operations/defaults.md', defaultsTable],
+  ['docs/reference/defaults.md', defaultsTable],
   ['docs/operations/upgrades.md', refusedSettings],
   ['docs/reference/api.md', routeTable],
   ['docs/reference/commands.md', commandSections],
