@@ -54,6 +54,7 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
       await sh("skein service exec db sh -c 'head -c 20000000 /dev/urandom >/data/big; echo rows >/data/file'");
     },
   });
+  await followGuide(context, 'operations/hosts.md', { run: ({ command }) => sh(command) }, 'drain-a-node');
 
   await context.test('the data has arrived everywhere, and what would harm it is refused', async () => {
     const home = await nodeOf('db');

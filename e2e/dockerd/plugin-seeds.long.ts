@@ -41,8 +41,8 @@ interface Seen {
   readonly calls: string[];
 }
 
-test('the guide names the same differences', () => {
-  const guide = readFileSync(resolve(import.meta.dirname, '../../docs/guides/plugins.md'), 'utf8');
+test('the reference names the same differences', () => {
+  const guide = readFileSync(resolve(import.meta.dirname, '../../docs/reference/plugins.md'), 'utf8');
   const [, table = ''] = /## Differences from Docker.*?\|---\|\n(.*?)(\n\n|$)/s.exec(guide) ?? [];
   assert.deepEqual(
     table

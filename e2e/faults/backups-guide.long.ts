@@ -44,7 +44,7 @@ test('scheduled jobs, a backup of PostgreSQL and the swarm, and their restore', 
   await type(`docker load -i ${await writeBackupImages(directory.path)}`);
 
   const job = async (): Promise<void> => {
-    const [create = '', force = '', inspect = ''] = commandsOf('docs/guides/backups.md#run-a-job-on-a-schedule', 3);
+    const [create = '', force = '', inspect = ''] = commandsOf('docs/guides/jobs.md#scheduled-jobs', 3);
     await type(create);
     assert.match(
       await type(inspect),

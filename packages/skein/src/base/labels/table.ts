@@ -220,7 +220,7 @@ export const skeinLabels = {
   schedule: {
     ...ofSchedule,
     key: 'skein.schedule',
-    page: '../guides/backups.md',
+    page: '../guides/jobs.md',
     values: 'a cron expression',
     effect:
       'The job runs at these times and with `--force`, but not after other updates. Its `skein.failover` is `never` by default',

@@ -67,7 +67,7 @@ test('a rule is too weak if it judges nothing, or less than half of its cases', 
 });
 
 test('every excuse is a limit that the guide names', () => {
-  const guide = readFileSync(new URL('../../../../../../docs/guides/volumes.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../../../../../docs/reference/volumes.md', import.meta.url), 'utf8');
   const text = guide.replaceAll('**', '').replace(/\s+/g, ' ');
   assert.deepEqual(
     Object.values(excuses).filter((limit) => !text.includes(limit)),
