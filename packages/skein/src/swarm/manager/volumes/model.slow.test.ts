@@ -66,7 +66,7 @@ test('a rule is too weak if it judges nothing, or less than half of its cases', 
   assert.ok(tally.weakRules().includes(rules.ownData));
 });
 
-test('every excuse is a limit that the guide names', () => {
+test('every excuse is a limit that the reference names', () => {
   const guide = readFileSync(new URL('../../../../../../docs/reference/volumes.md', import.meta.url), 'utf8');
   const text = guide.replaceAll('**', '').replace(/\s+/g, ' ');
   assert.deepEqual(
