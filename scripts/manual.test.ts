@@ -114,7 +114,8 @@ test('each path of the source or of a test that a page names exists', () => {
   const manual = find('{README,CHANGELOG}.md', 'docs/**/*.md');
   const missing = [...mentions(manual, fromRoot), ...mentions(forDevelopers, any)].filter((mention) => {
     const [, path = ''] = mention.split(': ');
-    return find(path, `packages/skein/src/${path}`).length === 0;
+    // Only a failed test creates that folder.
+    return path !== 'test-output/' && find(path, `packages/skein/src/${path}`).length === 0;
   });
   assert.deepEqual([...new Set(missing)], []);
 });
