@@ -24,7 +24,7 @@ import { serveDisk } from './node-disk.ts';
 import { serveRelays } from './relay.ts';
 import { apiVersion, createRouter, type Router } from './router.ts';
 import { allRoutes } from './routes/index.ts';
-import { ApiRequest, splitBody } from './sessions.ts';
+import { ApiRequest, Handover, type ParserError } from './sessions.ts';
 import { claimSocket, listen, shareSocket } from './socket.ts';
 import { rawStream, write } from './streams.ts';
 import type { Call, Engine, EngineOptions, EngineServer, Reply, Route, StreamFailure, TcpListener } from './types.ts';
@@ -148,6 +148,7 @@ class Dispatcher {
   readonly #underWay = new Set<AbortController>();
   /** Connections that have left HTTP, which the server no longer tracks. Bounded by maxConnections. */
   readonly #upgraded = new Set<Socket>();
+  readonly #handovers = new WeakMap<Duplex, Handover>();
 
   constructor(engine: Omit<EngineOptions, 'socketPath' | 'tcp'>) {
     this.#engine = engine;
@@ -172,6 +173,10 @@ class Dispatcher {
       maxHeaderSize: maxHeaderBytes,
       insecureHTTPParser: origin.isLenient ?? false,
       IncomingMessage: ApiRequest,
+      shouldUpgradeCallback: (request: IncomingMessage): boolean => {
+        this.#handovers.set(request.socket, new Handover(request, (handover) => void this.#upgrade(handover, origin)));
+        return true;
+      },
     };
     const server = tls
       ? createSecureServer({ ...options, ...tls, requestCert: tls.ca !== undefined }, serve)
@@ -181,10 +186,9 @@ class Dispatcher {
     server.maxHeadersCount = 0;
     // A client that closes its side after the request, as netcat does, still gets the answer.
     Object.assign(server, { httpAllowHalfOpen: true });
-    server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-      void this.#upgrade(request, socket as Socket, head, origin);
-    });
-    server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
+    server.on('upgrade', ({ socket }, stream, head) => this.#handovers.get(socket)?.upgraded(stream, head));
+    server.on('clientError', (error: ParserError, socket) => {
+      if (this.#handovers.get(socket)?.excuses(error)) return;
       this.#engine.logger.debug({ error: error.message }, 'bad request');
       if (socket.writable) socket.end(clientErrorAnswer(error));
       else socket.destroy();
@@ -211,7 +215,9 @@ class Dispatcher {
   }
 
   /** Handles the request of a session. It has its own response object, so that errors are plain HTTP. */
-  async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer, origin: Origin): Promise<void> {
+  async #upgrade(handover: Handover, origin: Origin): Promise<void> {
+    const { request } = handover;
+    const { socket } = request;
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
     this.#upgraded.add(socket);
@@ -220,8 +226,8 @@ class Dispatcher {
     response.assignSocket(socket);
     response.once('finish', () => socket.end());
     try {
-      const { body, rest } = await splitBody(request, socket, head);
-      await this.#answer(request, response, Readable.from([body]), origin, { socket, rest });
+      const { body, connection } = await handover.complete();
+      await this.#answer(request, response, Readable.from([body]), origin, connection);
     } catch (error) {
       this.#sendError(request, response, error);
     }
@@ -232,13 +238,13 @@ class Dispatcher {
     response: ServerResponse,
     source: Readable,
     { admit, isForwarded = false, client: ofListener }: Origin,
-    upgrade: { socket: Socket; rest: Buffer } | undefined,
+    upgrade: Duplex | undefined,
   ): Promise<void> {
     const underWay = new AbortController();
     const { signal } = underWay;
     this.#underWay.add(underWay);
     // A response whose socket was detached never emits `close`.
-    const connection = upgrade?.socket ?? response;
+    const connection = upgrade ?? response;
     // The end of the client's side looks like a hang-up, so it ends streams and waits, as in Go.
     const hangUp = (): void => underWay.abort();
     const { socket } = request;
@@ -294,12 +300,7 @@ class Dispatcher {
     }
   }
 
-  async #send(
-    reply: Reply,
-    response: ServerResponse,
-    signal: AbortSignal,
-    upgrade: { socket: Socket; rest: Buffer } | undefined,
-  ): Promise<void> {
+  async #send(reply: Reply, response: ServerResponse, signal: AbortSignal, upgrade: Duplex | undefined): Promise<void> {
     switch (reply.kind) {
       case 'json':
         sendWhole(response, reply.status, 'application/json', `${jsonText(reply.value)}\n`);
@@ -351,15 +352,14 @@ class Dispatcher {
     reply: Reply & { kind: 'hijack' },
     response: ServerResponse,
     signal: AbortSignal,
-    { socket, rest }: { socket: Socket; rest: Buffer },
+    socket: Duplex,
   ): Promise<void> {
-    response.detachSocket(socket);
+    response.detachSocket(response.req.socket);
     const begin =
       response.req.headers.upgrade === undefined
         ? `200 OK\r\nContent-Type: ${rawStream}\r\nConnection: close`
         : `101 UPGRADED\r\nContent-Type: ${reply.contentType}\r\nConnection: Upgrade\r\nUpgrade: tcp`;
     socket.write(`HTTP/1.1 ${begin}\r\nApi-Version: ${apiVersion}\r\nOstype: linux\r\n\r\n`);
-    if (rest.length > 0) socket.unshift(rest);
     try {
       await this.#reportFailure(reply.session(socket, signal), reply.failure, socket, signal);
     } catch (error) {
