@@ -36,9 +36,12 @@ function upload(t: TestContext, bytes: number, { roundTripMs = 100, bytesPerSeco
     if (answers.length > 0) clientSide.write(answers);
     for (let turns = 0; turns < 20; turns++) {
       await turn();
-      const chunk: Buffer | null = state.isReading ? (incoming?.read() ?? null) : null;
-      if (incoming && chunk) noteRead(incoming, chunk.length);
-      state.read += chunk?.length ?? 0;
+      while (state.isReading && incoming) {
+        const chunk: Buffer | null = incoming.read();
+        if (chunk === null) break;
+        noteRead(incoming, chunk.length);
+        state.read += chunk.length;
+      }
     }
   };
   /** @returns the round trips since the start. */

@@ -98,7 +98,7 @@ test('a certificate is refused if its root, its dates or its key are wrong', asy
   assert.throws(() => verifyNodeCertificate(pem, stranger.certificate, key, now), /unknown authority/);
   assert.throws(() => verifyNodeCertificate(pem, authority.certificate, key, now + 3_600_001), /expired/);
   assert.throws(() => verifyNodeCertificate(pem, authority.certificate, other.key, now), /key mismatch/);
-  await assert.rejects(signNodeCertificate(authority, 'no request', subject, 3600, now), /Unsupported format/);
+  await assert.rejects(signNodeCertificate(authority, 'no request', subject, 3600, now), /not valid Base64/);
 });
 
 test('the identity on disk survives a crash between the renames of key and certificate', async (t) => {

@@ -23,7 +23,7 @@ export class SshForward implements Disposable {
     this.#ssh = startSsh(words, environment);
     let said = '';
     this.#ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
-      said = (said + text).slice(-maxErrorCharacters);
+      said = (said + text.replaceAll('\r', '')).slice(-maxErrorCharacters);
     });
     // A write fails when ssh has ended, and its status tells why.
     this.#ssh.stdin.on('error', () => {});

@@ -36,7 +36,8 @@ test('output continues while the log cannot be written, and is logged again afte
   log.full = false;
   streams.stdout.end('kept\n');
   assert.equal(await Promise.race([output.ended, sleep(1000, 'goes on', { ref: false })]), undefined);
-  assert.deepEqual([log.lines, client.stdout.read()?.toString()], [['kept\n'], 'lost\nkept\n']);
+  output.disconnect();
+  assert.deepEqual([log.lines, await text(client.stdout)], [['kept\n'], 'lost\nkept\n']);
 });
 
 test('a client that has not read everything when the process exits gets the rest', async () => {
