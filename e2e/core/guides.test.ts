@@ -116,6 +116,23 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
         assert.equal(await inspect('scanner', 'Spec.Labels'), '{"skein.doctor.skip":"traffic,services"}');
       }),
 
+      together.test('hosts: a prune of all nodes says that it deletes logs, and so does service logs', async () => {
+        const flags = '--container-label old --constraint node.hostname==node2 --stop-signal SIGKILL';
+        await type('node1', `docker service create -d --name old ${flags} redis sh -c 'echo word$N; sleep 1000'`);
+        const logs = 'skein service logs --raw old';
+        await until('node1', logs, /^word$/);
+        await type('node1', 'docker service update -d --env-add N=2 old');
+        await until('node1', `${logs} | sort`, /^word\nword2$/);
+        const pruned = await type('node1', 'skein system prune --cluster --force --filter label=old 2>&1');
+        assert.match(pruned, /^Deleted Containers on node2:.*the logs of the deleted containers are gone/s);
+        assert.equal(await type('node1', logs), 'word2');
+        for (const program of ['skein', 'docker'])
+          assert.match(
+            await type('node1', `${program} service logs old 2>&1 >/dev/null`),
+            /^old\.1\.\w+@node2 +\| skein: the logs of this task are gone, because its container was removed$/,
+          );
+      }),
+
       together.test('networks: macvlan for a container, and for a service', async () => {
         await type('outside', 'ip address add 192.168.1.1/24 dev eth0');
         let container = '';

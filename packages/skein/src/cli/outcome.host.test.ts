@@ -156,6 +156,19 @@ test('a prune that could not remove an object does the rest, and fails', async (
   });
 });
 
+test('a prune of all nodes says that it deletes logs, before and afterwards', async (t) => {
+  const node = { Node: 'node2', NodeID: 'n2', SpaceReclaimed: 1, ContainersDeleted: ['c1'] };
+  const { skein } = await daemon(t, {
+    'POST /skein/disks/prune': { Nodes: [node], NetworksDeleted: [], Failures: [] },
+  });
+  assert.match((await skein('system prune --cluster')).output, /- all stopped containers and their logs, .* tasks\n/);
+  const { code, output } = await skein('system prune --cluster -f');
+  assert.match(output, /^Deleted Containers on node2:\nc1\n\nNote: the logs of the deleted containers are gone/);
+  assert.equal(code, 0);
+  node.ContainersDeleted = [];
+  assert.equal((await skein('system prune --cluster -f')).output, 'Total reclaimed space: 1B\n');
+});
+
 test('a rollback rejects every change that it would discard', async (t) => {
   const { skein } = await daemon(t, {});
   assert.deepEqual(await skein('service update -d --rollback --publish-rm 80 web'), {

@@ -40,7 +40,7 @@ function warningOf(
   filters: readonly string[],
 ): string {
   const what = [
-    'all stopped containers',
+    cluster ? 'all stopped containers and their logs, including the logs of ended tasks' : 'all stopped containers',
     'all networks not used by at least one container',
     ...(volumes ? ['all anonymous volumes not used by at least one container'] : []),
     all ? 'all images without at least one container associated to them' : 'all dangling images',

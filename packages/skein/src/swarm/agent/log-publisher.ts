@@ -9,6 +9,7 @@ import {
   type SubscriptionMessage,
 } from '../../base/swarmkit/gen/logbroker_pb.js';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import type { TaskManager } from './task-manager.ts';
 import type { TaskController, TaskLogOptions } from './types.ts';
 
@@ -17,6 +18,7 @@ const batchLimit = { messages: 128, bytes: 1024 * 1024 } as const;
 /** With this many queued messages, reading the logs pauses. */
 const maxQueued = 512;
 const nanosPerSecond = 1_000_000_000n;
+const goneLine = 'skein: the logs of this task are gone, because its container was removed\n';
 
 /** Reads the logs that one subscription selects, and produces PublishLogs messages. */
 export class LogPublisher {
@@ -38,8 +40,7 @@ export class LogPublisher {
   }
 
   /** Also reads this task's logs, if the subscription selects it. */
-  add(manager: TaskManager): void {
-    const { task, controller } = manager;
+  add({ task, controller }: Pick<TaskManager, 'task' | 'controller'>): void {
     if (this.#tasks.has(task.id) || !this.#selects(task)) return;
     this.#tasks.add(task.id);
     this.#reading++;
@@ -80,17 +81,24 @@ export class LogPublisher {
       stderr: all || streams.includes(LogStream.STDERR),
       follow,
       ...(tail < 0n && { tail: Number(-tail - 1n) }),
-      ...(since !== undefined && { since: since.seconds * nanosPerSecond + BigInt(since.nanos) }),
+      ...(since !== undefined && { since: nanosOf(since) }),
       signal: this.#closing.signal,
     };
   }
 
   async #read(task: Task, controller: TaskController): Promise<void> {
-    for await (const { stream, timestamp, line, attributes = {} } of controller.logs(this.#options())) {
+    const options = this.#options();
+    const context = { serviceId: task.serviceId, nodeId: this.#nodeId, taskId: task.id };
+    if (expectsEndedContainer(task, options) && (await controller.containerFacts()) === undefined) {
+      const notice = { stream: LogStream.STDERR, data: Buffer.from(goneLine), timestamp: task.status?.timestamp };
+      this.#queue.push(create(LogMessageSchema, { context, ...notice }));
+      return;
+    }
+    for await (const { stream, timestamp, line, attributes = {} } of controller.logs(options)) {
       if (this.#closing.signal.aborted) return;
       this.#queue.push(
         create(LogMessageSchema, {
-          context: { serviceId: task.serviceId, nodeId: this.#nodeId, taskId: task.id },
+          context,
           stream: stream === 'stdout' ? LogStream.STDOUT : LogStream.STDERR,
           data: line,
           attrs: Object.entries(attributes).map(([key, value]) => ({ key, value })),
@@ -121,6 +129,16 @@ export class LogPublisher {
     for (const resolve of this.#spaceWaiters) resolve();
     this.#spaceWaiters.clear();
   }
+}
+
+const nanosOf = ({ seconds, nanos }: Timestamp): bigint => seconds * nanosPerSecond + BigInt(nanos);
+
+/** @returns whether the task has ended in a container whose lines the reader asks for, and stderr can say that they are gone. */
+function expectsEndedContainer({ spec, status }: Task, { stderr, tail, since = 0n }: TaskLogOptions): boolean {
+  if (!status?.container?.containerId || !status.timestamp || status.state <= TaskState.RUNNING) return false;
+  // With a terminal, both streams arrive on the reader's stdout.
+  const hasStderr = stderr && spec?.runtime.case === 'container' && !spec.runtime.value.tty;
+  return hasStderr && tail !== 0 && nanosOf(status.timestamp) >= since;
 }
 
 /** Parses RFC 3339 with nanoseconds. */

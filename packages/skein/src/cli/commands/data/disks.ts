@@ -37,6 +37,9 @@ export async function listClusterDisks({ client, out }: Context, format: string)
   if (Failures.length > 0) throw new CommandError(Failures.map(plain).join('\n'));
 }
 
+const logsNote =
+  'Note: the logs of the deleted containers are gone. If one belonged to a task, "service logs" no longer has its output.\n';
+
 /** @throws CommandError that names the nodes and objects that were left. */
 export async function pruneCluster(
   context: Context,
@@ -56,6 +59,7 @@ export async function pruneCluster(
     print('Images', deletionLines(pruned));
   }
   printDeleted(context, 'Networks', NetworksDeleted);
+  if (Nodes.some(({ ContainersDeleted }) => ContainersDeleted?.length)) context.err.write(logsNote);
   const sizes = Nodes.map(({ SpaceReclaimed }) => ({ SpaceReclaimed }));
   finishPrune(context, [...sizes, { Failures: Failures.map(plain) }]);
 }
