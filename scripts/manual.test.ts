@@ -82,6 +82,14 @@ test('the README has at most 130 lines', () => {
   assert.ok(lines <= 130, `${lines} lines`);
 });
 
+test('the README, start, guides and operations have at most 25,000 words', () => {
+  // This counts as `wc -w` does, with tables and code.
+  const words = find('README.md', 'docs/{start,guides,operations}/*.md').flatMap(
+    (page) => textOf(page).match(/\S+/g) ?? [],
+  );
+  assert.ok(words.length <= 25_000, `${words.length} words: move what few readers need to docs/reference`);
+});
+
 test('pages for users name no test files', () => {
   const forUsers = find('{README,CHANGELOG,SECURITY}.md', 'docs/{start,guides,operations,reference}/*.md');
   const inCode = /`[^`\n]*(e2e\/|\.(test|long)\.ts|npm run test:)[^`\n]*`/g;
