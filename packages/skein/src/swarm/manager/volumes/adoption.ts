@@ -15,7 +15,8 @@ export function hasRun(task: Task): boolean {
   const state = stateOf(task);
   if (state === TaskState.REJECTED || state < TaskState.STARTING) return false;
   if (state <= TaskState.COMPLETE || state === TaskState.FAILED) return true;
-  // A task that was shut down while it was held back has a container, too. It only fills gaps.
+  // A task that was shut down while it was held back has a container, too.
+  // It counts, because such a task may add a missing claim, but never replaces one.
   return Boolean(task.status?.container?.containerId);
 }
 

@@ -1,6 +1,6 @@
 /**
  * A decision about data is an ordered list of named cases, and the first case that applies decides. Each list ends with
- * "unknown": nothing starts or changes, and the user is asked. docs/internals/volumes.md defines the terms.
+ * "unknown": nothing starts or changes, and the user is asked. docs/reference/glossary.md defines the terms.
  */
 import { SkeinError } from '../../../base/index.ts';
 
