@@ -102,32 +102,27 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
       cluster: () => this.#membership,
     };
     this.#facts = async (reached) => {
-      const [usage, diskContents, condition, confinement, plugins, failing, strains, swarm, etcd, connections, facts] =
-        await Promise.all([
-          parts.watch.usage(),
-          parts.watch.usage().then(({ disks }) => parts.survey.read(disks)),
-          parts.watch.condition(),
-          confinementOf(parts),
-          pluginFaults(parts.runtime),
-          failingOf(parts.runtime),
-          this.#strain.read(),
-          this.#swarm && membershipOf(this.#swarm.status()),
-          this.#swarm?.managerGroup()?.etcdCondition(),
-          this.#connections && connectionFacts(this.#connections, parts.runtime),
-          collectFacts(sources, reached),
-        ]);
+      const { facts, diskContents, plugins, swarm, etcd, connections, ...always } = await allKeyed({
+        usage: parts.watch.usage(),
+        diskContents: parts.watch.usage().then(({ disks }) => parts.survey.read(disks)),
+        condition: parts.watch.condition(),
+        confinement: confinementOf(parts),
+        plugins: pluginFaults(parts.runtime),
+        failing: failingOf(parts.runtime),
+        strains: this.#strain.read(),
+        swarm: this.#swarm && membershipOf(this.#swarm.status()),
+        etcd: this.#swarm?.managerGroup()?.etcdCondition(),
+        connections: this.#connections && connectionFacts(this.#connections, parts.runtime),
+        facts: collectFacts(sources, reached),
+      });
       const policy = swarm && this.#policy?.();
       return {
         ...facts,
-        usage,
+        ...always,
         ...(diskContents && { diskContents }),
-        condition,
-        confinement,
         bpfRefusals: bpfRefusals(),
         ...(plugins.length > 0 && { plugins }),
-        failing,
         settings: await settingsOf(parts.runtime),
-        strains,
         ...(swarm && { swarm }),
         ...(etcd && { etcd }),
         ...(connections && { connections }),
@@ -349,4 +344,10 @@ async function runningOf(runtime: ContainerRuntime): Promise<ReadonlyMap<string,
       { started: Date.parse(State.StartedAt), pid: State.Pid, isPaused: State.Paused },
     ]),
   );
+}
+
+/** Like `Promise.all`, with names instead of positions. */
+async function allKeyed<Work extends object>(work: Work): Promise<{ [Key in keyof Work]: Awaited<Work[Key]> }> {
+  const results = await Promise.all(Object.entries(work).map(async ([key, value]) => [key, await value]));
+  return Object.fromEntries(results);
 }
