@@ -5,21 +5,21 @@ import type { Network } from '../../base/swarmkit/gen/objects_pb.js';
 import { labelsOf, nameOf } from '../../swarm/manager/index.ts';
 import { type DeployRole, refusal } from './roles.ts';
 
-const policyOf = (labels: Labels): [string, string][] =>
+const policyLabelsOf = (labels: Labels): [string, string][] =>
   Object.entries(withGrantedEgress(labels, undefined))
     .filter(([key]) => isPolicyLabel(key))
     .sort(([left], [right]) => (left < right ? -1 : 1));
 
 /** @returns '' without a policy. */
 function hashOf(labels: Labels): string {
-  const policy = policyOf(labels);
+  const policy = policyLabelsOf(labels);
   return policy.length === 0 ? '' : createHash('sha256').update(JSON.stringify(policy)).digest('hex').slice(0, 16);
 }
 
 const hasOthersPolicy = (labels: Labels): boolean => !['', labels[ownPolicyLabel]].includes(hashOf(labels));
 
 const textOf = (labels: Labels): string =>
-  policyOf(labels)
+  policyLabelsOf(labels)
     .map((label) => label.join('='))
     .join(' and ');
 
@@ -48,7 +48,7 @@ export function withOwnPolicy(
     ([key]) => !isPolicyLabel(key) && key !== ownPolicyLabel,
   );
   const labelsWith = (source: Labels, hash: string): Labels => ({
-    ...Object.fromEntries([...others, ...policyOf(source)]),
+    ...Object.fromEntries([...others, ...policyLabelsOf(source)]),
     ...(hash !== '' && { [ownPolicyLabel]: hash }),
   });
   if (!hasOthersPolicy(stored)) return { labels: labelsWith(wanted, asked), warnings: [] };

@@ -78,7 +78,7 @@ function ofCluster({ swarm }: Engine): ClusterState {
           ...containerOf(service),
           ...(job && { job }),
           ...(problem && { problem }),
-          ...policyOf('service', service),
+          ...policyFieldOf('service', service),
         };
       }),
       tasks: tasks.filter(isCurrent).map((task) => ({
@@ -94,13 +94,13 @@ function ofCluster({ swarm }: Engine): ClusterState {
         id: network.id,
         name: nameOf(network),
         subnets: (network.ipam?.configs ?? []).map(({ subnet }) => subnet),
-        ...policyOf('network', network),
+        ...policyFieldOf('network', network),
       })),
     };
   });
 }
 
-function policyOf(kind: 'service' | 'network', object: Service | Network): { policy?: PolicyLabels } {
+function policyFieldOf(kind: 'service' | 'network', object: Service | Network): { policy?: PolicyLabels } {
   const { from, egress } = readLabels(kind, nameOf(object), labelsOf(object)).rules;
   const mode = (from ?? egress)?.mode;
   const items = ({ entries }: Rule): string[] => entries.map(({ text }) => text);

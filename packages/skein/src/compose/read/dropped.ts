@@ -12,7 +12,7 @@ import {
   ignoredKeys,
   unsupportedOptions,
 } from './options.ts';
-import { type Place, placesOf } from './places.ts';
+import { type KeyPlace, placesOf } from './places.ts';
 import type { Reading } from './reading.ts';
 import { findMistakes, tidy } from './strictness.ts';
 
@@ -37,7 +37,7 @@ const meaningfulNull =
 const mayBeNull = /\.deploy$|\.logging\.options\./;
 
 /** Under `docker compose`, other keys of a service without a value leave the earlier file's value in place. */
-function emptyPlaces(parent: JsonObject, above: readonly string[]): Place[] {
+function emptyPlaces(parent: JsonObject, above: readonly string[]): KeyPlace[] {
   return Object.entries(parent).flatMap(([key, value]) => {
     const path = [...above, key];
     if (meaningfulNull.test(path.join('\0'))) return [];
@@ -59,7 +59,7 @@ function warnOfPortChoices(reading: Reading, name: string, source: JsonObject): 
  */
 export function dropKeys(reading: Reading, name: string, source: JsonObject, isFirst: boolean): void {
   const options = (keys: readonly string[]) => keys.flatMap((key) => placesOf(source, `services.*.${key}`));
-  const drop = ({ path, parent, key }: Place, why?: string): void => {
+  const drop = ({ path, parent, key }: KeyPlace, why?: string): void => {
     delete parent[key];
     if (why) reading.warn(name, `${path} is ignored: ${why}`);
   };
@@ -105,7 +105,7 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject, isF
 }
 
 /** No shell runs a command. `docker compose` ends it at a shell's operator, and `docker stack deploy` does not. */
-function cutAtOperator(reading: Reading, name: string, { path, parent, key }: Place): void {
+function cutAtOperator(reading: Reading, name: string, { path, parent, key }: KeyPlace): void {
   const line = parent[key];
   if (!reading.compose || typeof line !== 'string') return;
   const tokens = line.matchAll(/"(?:\\.|[^"\\])*"|'[^']*'|\\.|\$\([^)]*\)|`[^`]*`|((?<!\S)\d>|[;&|<>])/gs);

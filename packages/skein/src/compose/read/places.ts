@@ -1,7 +1,7 @@
 /** Finds keys in a file that is not validated yet. */
 import { asList, asObject, type Json, type JsonObject } from '../../base/text/json.ts';
 
-export interface Place {
+export interface KeyPlace {
   readonly path: string;
   readonly parent: JsonObject;
   readonly key: string;
@@ -10,7 +10,7 @@ export interface Place {
 }
 
 /** @param pattern keys with dots between them, where `*` is any key or item. */
-export function placesOf(value: Json | undefined, pattern: string, above = ''): Place[] {
+export function placesOf(value: Json | undefined, pattern: string, above = ''): KeyPlace[] {
   const [step = '', ...rest] = pattern.split('.');
   const isItem = Array.isArray(value);
   const parent = isItem ? Object.fromEntries(asList(value).entries()) : asObject(value);

@@ -9,9 +9,9 @@ export const logPlace = (root: string, id: string) => ({
   directory: join(root, 'containers', id),
   name: `${id}-json.log`,
 });
-type Place = ReturnType<typeof logPlace>;
+type LogPlace = ReturnType<typeof logPlace>;
 
-export const logFiles = ({ directory, name }: Place): string[] =>
+export const logFiles = ({ directory, name }: LogPlace): string[] =>
   namesIn(directory).filter((each) => each.startsWith(name));
 
 /** Keeps a container's log, because the container may be gone when its successor is created. */
@@ -23,7 +23,7 @@ export async function deliverLog({ directory, toRoot }: Transfer, id: string, su
   await replaceLog(logPlace(directory, id), logPlace(toRoot, successor));
 }
 
-async function replaceLog(from: Place, to: Place): Promise<void> {
+async function replaceLog(from: LogPlace, to: LogPlace): Promise<void> {
   const suffixes = logFiles(from).map((name) => name.slice(from.name.length));
   if (suffixes.length === 0) return;
   makeDirectoryDurably(to.directory);

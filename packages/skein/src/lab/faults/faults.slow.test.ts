@@ -13,7 +13,7 @@ import type { OverlayContainer, OverlayNetwork } from '../../net/overlay/types.t
 import { type TracedNode, type TraceReport, Tracer } from '../../observe/index.ts';
 import { Prober, type Question } from '../../observe/trace/prober.ts';
 import type { JsonValue, NodeQueries, QuestionHandler } from '../../swarm/rpc/index.ts';
-import type { Place, Way } from './places.ts';
+import type { ContainerPlace, Way } from './places.ts';
 import { ruleFaults } from './rules.ts';
 import { tableFaults } from './tables.ts';
 
@@ -74,11 +74,14 @@ function tracerOf(host: TestHost, underlay: TestUnderlay, queries: TestQueries):
   return new Tracer(traced, () => undefined);
 }
 
-function placeOf(host: TestHost, { containerId, containerName, networkNamespace, endpoints }: OverlayContainer): Place {
+function placeOf(
+  host: TestHost,
+  { containerId, containerName, networkNamespace, endpoints }: OverlayContainer,
+): ContainerPlace {
   const [endpoint = assert.fail()] = endpoints;
   const { network, id, mac, interfaceName, address } = endpoint;
   return {
-    host: { name: host.name, networkNamespace: host.namespace.path } as Place['host'],
+    host: { name: host.name, networkNamespace: host.namespace.path } as ContainerPlace['host'],
     name: containerName,
     containerId,
     image: '',

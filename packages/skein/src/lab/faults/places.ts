@@ -9,7 +9,7 @@ import type { Lab } from '../lab.ts';
 import { askHost } from './api.ts';
 
 /** A container of the lab on an overlay network. */
-export interface Place {
+export interface ContainerPlace {
   readonly host: Host;
   /** `web.1`, or the name of a container. */
   readonly name: string;
@@ -35,8 +35,8 @@ export interface Place {
 /** The way that a fault breaks. */
 export interface Way {
   readonly lab: Lab;
-  readonly from: Place;
-  readonly to: Place;
+  readonly from: ContainerPlace;
+  readonly to: ContainerPlace;
 }
 
 /**
@@ -46,7 +46,7 @@ export interface Way {
 export async function findWay(lab: Lab, names: { from?: string | undefined; to?: string | undefined }): Promise<Way> {
   const running = lab.hosts().filter(({ daemon }) => daemon !== undefined);
   const places = (await Promise.all(running.map(({ name }) => placesOn(lab.host(name))))).flat();
-  const isMeant = (place: Place, name: string | undefined): boolean =>
+  const isMeant = (place: ContainerPlace, name: string | undefined): boolean =>
     name === undefined || place.name === name || place.name.replace(/\.[^.]+$/, '') === name;
   for (const from of places.filter((place) => isMeant(place, names.from))) {
     const to = places.find(
@@ -62,18 +62,18 @@ export async function findWay(lab: Lab, names: { from?: string | undefined; to?:
   );
 }
 
-async function placesOn(host: Host): Promise<Place[]> {
+async function placesOn(host: Host): Promise<ContainerPlace[]> {
   const list = await askHost(host, '/containers/json');
   const containers = await Promise.all(list.map(({ Id }) => askHost(host, `/containers/${Id}/json`)));
   return containers.flatMap((container) => placesOf(host, container)).toSorted((a, b) => a.name.localeCompare(b.name));
 }
 
-function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Container): Place[] {
+function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Container): ContainerPlace[] {
   if (!Id || !Name || !NetworkSettings?.SandboxKey) return [];
   const { SandboxKey, Networks } = NetworkSettings;
   // The namespace files are mounted only in the host's own mount namespace.
   const root = `/proc/${host.holder}/root`;
-  return Object.entries(Networks ?? {}).flatMap(([networkName, endpoint]): Place[] => {
+  return Object.entries(Networks ?? {}).flatMap(([networkName, endpoint]): ContainerPlace[] => {
     const networkId = endpoint.NetworkID ?? '';
     const overlayNamespace = join(root, '/run/skein/netns', networkNamespaceName(networkId));
     if (networkName === 'ingress' || !NetworkNamespace.exists(overlayNamespace)) return [];

@@ -11,7 +11,7 @@ import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/recor
 import type { Host } from '../host.ts';
 import { labCgroups } from '../processes.ts';
 import { askHost, callHost } from './api.ts';
-import { inside, type Place, type Way } from './places.ts';
+import { type ContainerPlace, inside, type Way } from './places.ts';
 import { changeRows, removeRoutes, restoreRoutes } from './tables.ts';
 import type { Fault } from './types.ts';
 
@@ -24,7 +24,7 @@ const peerTable = 'overlay_peer_table';
 const elsewhere = 'lab-fault';
 
 /** An address of the same subnet that no task has. */
-const deadAddress = ({ address }: Place): string => address.replace(/\d+$/, '250');
+const deadAddress = ({ address }: ContainerPlace): string => address.replace(/\d+$/, '250');
 
 async function managerOf({ lab }: Way): Promise<Host> {
   for (const { name } of lab.hosts())

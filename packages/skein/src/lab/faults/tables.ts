@@ -4,13 +4,13 @@ import { SkeinError } from '../../base/errors.ts';
 import { bridgeName, vxlanName } from '../../net/links/index.ts';
 import { addressKey, openPortMaps, openUnderlayMaps, peerValue } from '../../net/overlay/fast-path/index.ts';
 import { underlay } from '../underlay.ts';
-import { inside, type Place } from './places.ts';
+import { type ContainerPlace, inside } from './places.ts';
 import type { Fault } from './types.ts';
 
 const underlayLink = 'eth0';
 
 /** Removes the rows of `host`'s tables that lead to `other`, or lets them lead to another VTEP. */
-export function changeRows(host: Place, other: Place, vtep: string | undefined): void {
+export function changeRows(host: ContainerPlace, other: ContainerPlace, vtep: string | undefined): void {
   inside(host.overlayNamespace, (routes, namespace) => {
     const { index } = tunnelOf(routes);
     if (vtep === undefined) {
@@ -28,7 +28,7 @@ export function changeRows(host: Place, other: Place, vtep: string | undefined):
 }
 
 /** Lets the kernel deliver packets to a container, so that a fault in the kernel's tables has an effect. */
-function leaveFastPath({ host, vni, address }: Place): void {
+function leaveFastPath({ host, vni, address }: ContainerPlace): void {
   inside(host.networkNamespace, (routes, namespace) => {
     using opened = openUnderlayMaps(namespace, routes.links.get(underlayLink)?.index ?? 0);
     opened?.maps.get('endpoints')?.delete(addressKey(vni, address));
@@ -45,7 +45,7 @@ function tunnelOf(routes: RouteSocket): Link {
 const otherVni = (vni: number): number => vni ^ 0x10_0000;
 
 /** Creates the tunnel device again with another VNI. Skein then writes its rows. */
-function replaceTunnel({ host, overlayNamespace }: Place, vniOf: (before: number) => number): void {
+function replaceTunnel({ host, overlayNamespace }: ContainerPlace, vniOf: (before: number) => number): void {
   inside(overlayNamespace, (routes, namespace) => {
     const { index, vxlan, mac, mtu, alias } = tunnelOf(routes);
     if (vxlan === undefined) return;
@@ -74,7 +74,7 @@ export function restoreRoutes(namespace: string, saved: unknown): void {
   });
 }
 
-function setMac({ namespace, interfaceName }: Place, mac: string): void {
+function setMac({ namespace, interfaceName }: ContainerPlace, mac: string): void {
   inside(namespace, (routes) => routes.links.set(routes.links.get(interfaceName)?.index ?? 0, { mac }));
 }
 

@@ -36,7 +36,7 @@ export interface Request {
   readonly isAssumed?: boolean;
 }
 
-interface Place {
+interface RoutingPlace {
   readonly route: RouteSocket;
   readonly links: ReadonlyMap<number, Link>;
   readonly addresses: readonly Address[];
@@ -48,9 +48,9 @@ type Step = { readonly step: ReplyStep; readonly fault?: ReplyWay['fault'] };
 export class ReplyRoutes implements Disposable {
   readonly #sockets = new DisposableStack();
   readonly #namespace: NetworkNamespace;
-  readonly #host: Place;
+  readonly #host: RoutingPlace;
   /** BOUNDED by the containers of this host. Undefined: the container is gone. */
-  readonly #doors = new Map<Door, Place | undefined>();
+  readonly #doors = new Map<Door, RoutingPlace | undefined>();
   /** BOUNDED by the host's links. */
   readonly #arrivals = new Map<string, ReplyWay['arrival']>();
 
@@ -139,8 +139,8 @@ export class ReplyRoutes implements Disposable {
     return this.#arrivals.get(key);
   }
 
-  #open(door: Door): Place | undefined {
-    const read = (): Place => {
+  #open(door: Door): RoutingPlace | undefined {
+    const read = (): RoutingPlace => {
       using namespace = NetworkNamespace.open(door.networkNamespace);
       return this.#read(namespace);
     };
@@ -148,7 +148,7 @@ export class ReplyRoutes implements Disposable {
     return this.#doors.get(door);
   }
 
-  #read(namespace: NetworkNamespace): Place {
+  #read(namespace: NetworkNamespace): RoutingPlace {
     const route = this.#sockets.use(RouteSocket.open(namespace));
     const links = new Map(route.links.list().map((link) => [link.index, link]));
     return { route, links, addresses: route.addresses.list() };
@@ -156,7 +156,7 @@ export class ReplyRoutes implements Disposable {
 }
 
 /** The reply has to return to the host by the interface that got the request. */
-function insideStep(place: Place, { client, door, target, isMasqueraded }: Request): Step {
+function insideStep(place: RoutingPlace, { client, door, target, isMasqueraded }: Request): Step {
   const { index: own = 0, prefixLength } = place.addresses.find(({ address }) => address === target) ?? {};
   // The host takes a client in the bridge's own subnet for a container there, and masquerades it (bridge-firewall.ts).
   const isInBridge = prefixLength !== undefined && Prefix.of(target, prefixLength).contains(client);
@@ -170,7 +170,12 @@ function insideStep(place: Place, { client, door, target, isMasqueraded }: Reque
   return { step, fault: found.index === own ? undefined : 'other link' };
 }
 
-function stepOf(place: ReplyStep['place'], { links, addresses }: Place, found: RouteLookup, client: string): ReplyStep {
+function stepOf(
+  place: ReplyStep['place'],
+  { links, addresses }: RoutingPlace,
+  found: RouteLookup,
+  client: string,
+): ReplyStep {
   // A client with an address of the namespace itself is routed over `lo`.
   const index = addresses.find(({ address }) => address === client)?.index ?? found.index;
   const subnets = addresses

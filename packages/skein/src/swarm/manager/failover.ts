@@ -12,7 +12,7 @@ import type { ReadTransaction } from '../store/index.ts';
 import { messages } from './dispatcher/constants.ts';
 import { unmetNeed } from './needs.ts';
 import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
-import { dataOf, hasData, policyOf as volumePolicyOf } from './volumes/data.ts';
+import { dataOf, hasData, policyOf } from './volumes/data.ts';
 import { writesToPlugin } from './volumes/plugins.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
@@ -31,7 +31,7 @@ function isPolicy(text: string): text is Policy {
   return (policies as readonly string[]).includes(text);
 }
 
-function policyOf(service: Service, task: Task): Policy {
+function failoverOf(service: Service, task: Task): Policy {
   const label = service.spec?.annotations?.labels[failoverLabel] ?? '';
   if (isPolicy(label)) return label;
   // A replacement would do the work of a run twice.
@@ -60,7 +60,7 @@ export function isUnreachable(tx: ReadTransaction, task: Task): boolean {
 
 /** @returns whether an unreachable task may be replaced now. */
 export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): boolean {
-  const policy = policyOf(service, task);
+  const policy = failoverOf(service, task);
   if (tx.get('node', task.nodeId)?.status?.hostAnswers && (hasData(tx, task) || writesToPlugin(tx, task))) return false;
   if (policy !== 'patient') return policy === 'fast';
   const couldRun = (node: Node) =>
@@ -75,12 +75,12 @@ export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): 
 /** @returns whether the task would go to another node if its own were lost. */
 export function everFailsOver(tx: ReadTransaction, service: Service, task: Task): boolean {
   const waitsForData = dataOf(tx, { service, slot: task.slot, spec: task.spec }).length > 0;
-  return policyOf(service, task) !== 'never' && (!waitsForData || volumePolicyOf(tx, service) === 'follow');
+  return failoverOf(service, task) !== 'never' && (!waitsForData || policyOf(tx, service) === 'follow');
 }
 
 /** @returns whether a new task may start without its data, which is on a node that is down. */
 export function mayLeaveDownNode(tx: ReadTransaction, service: Service, task: Task, node: Node): boolean {
-  const policy = policyOf(service, task);
+  const policy = failoverOf(service, task);
   if (node.status?.hostAnswers) return false;
   if (policy === 'never')
     return !tx
@@ -93,7 +93,7 @@ export function mayLeaveDownNode(tx: ReadTransaction, service: Service, task: Ta
 export function isGivenUp(tx: ReadTransaction, service: Service, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
   if (node && node.status?.state !== NodeStatus_State.DOWN) return false;
-  return policyOf(service, task) === 'fast' || hasMissedHeartbeats(tx, task);
+  return failoverOf(service, task) === 'fast' || hasMissedHeartbeats(tx, task);
 }
 
 /** @returns whether the user accepts that a task may still write, because its node cannot be told to stop it. */

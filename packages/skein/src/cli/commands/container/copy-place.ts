@@ -11,7 +11,7 @@ export interface End {
   readonly kind: 'directory' | 'other' | 'none';
 }
 
-export interface Place {
+export interface CopyPlace {
   /** The directory to unpack the archive in. */
   readonly directory: string;
   /** The new name of the archive's top-level entry. */
@@ -27,7 +27,7 @@ export function lastName(path: string): string {
 }
 
 /** @throws CommandError in docker's words if the source cannot be copied to the destination. */
-export function placeOf(source: End, destination: End): Place {
+export function placeOf(source: End, destination: End): CopyPlace {
   if (source.kind !== 'directory' && assertsDirectory(source.path)) throw new CommandError('not a directory');
   const path = bare(destination.path);
   if (destination.kind === 'directory') return { directory: path, name: lastName(source.path) };

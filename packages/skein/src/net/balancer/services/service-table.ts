@@ -21,7 +21,7 @@ export interface BackendRecord {
   /** '' if unknown. */
   readonly serviceName: string;
   readonly address: string;
-  /** The task's name. Undefined for a row from the rules of an earlier daemon. */
+  /** The task's name. Undefined for an entry from the rules of an earlier daemon. */
   readonly name?: string | undefined;
   readonly ports: readonly {
     readonly protocol: PortProtocol;
@@ -68,7 +68,7 @@ export interface SteeredNetwork {
   readonly adopted: ReadonlySet<string>;
 }
 
-interface Row {
+interface Entry {
   readonly record: BackendRecord;
   /** When the record expires, if its owner is lost; by `performance.now()`. */
   readonly lostUntil: number | undefined;
@@ -78,15 +78,15 @@ interface Row {
   readonly wasKnown?: boolean;
 }
 
-interface NetworkRows {
+interface NetworkEntries {
   /** Cached results of `virtualServices`, `publishedPorts`, `steered` and `callers`. Undefined after a change. */
   virtual: Map<ServiceKey, readonly string[]> | undefined;
   published: Map<ServiceKey, readonly string[]> | undefined;
   steered: SteeredNetwork | undefined;
   callers: Callers | undefined;
   /** By endpoint ID. BOUNDED by the endpoints of the cluster on this network. */
-  readonly rows: Map<string, Row>;
-  /** Endpoint IDs of rows whose owner is lost. BOUNDED like the rows. */
+  readonly entries: Map<string, Entry>;
+  /** Endpoint IDs of entries whose owner is lost. BOUNDED like the entries. */
   readonly lost: Set<string>;
   /** Peer records by endpoint ID. BOUNDED by the endpoints of the cluster on this network. */
   readonly peers: Map<string, { readonly address: string; readonly lostUntil: number | undefined }>;
@@ -109,11 +109,11 @@ export const portKey = (protocol: PortProtocol, port: number): ServiceKey => `${
 export const isVirtualIp = (service: ServiceKey): boolean => !service.includes('-');
 
 interface Adoption {
-  /** When the rows expire. Infinite until the host is in the gossip. */
+  /** When the entries expire. Infinite until the host is in the gossip. */
   readonly until: number;
   readonly now?: number;
   readonly returning: ReturningTasks;
-  /** The host is in the gossip, although the rows do not expire yet. */
+  /** The host is in the gossip, although the entries do not expire yet. */
   readonly isResumed?: boolean;
   /** The port is not open everywhere. */
   readonly isScoped?: boolean;
@@ -122,7 +122,7 @@ interface Adoption {
 
 export class ServiceTable {
   /** BOUNDED by the networks that exist on this host. */
-  readonly #networks = new Map<string, NetworkRows>();
+  readonly #networks = new Map<string, NetworkEntries>();
 
   set(networkId: string, endpointId: string, record: BackendRecord, now: number): void {
     this.#put(networkId, endpointId, { record, lostUntil: undefined }, now);
@@ -130,20 +130,20 @@ export class ServiceTable {
 
   /** Marks a record whose owner is lost. @param until when it expires. */
   lose(networkId: string, endpointId: string, until: number, now: number): void {
-    const row = this.#networks.get(networkId)?.rows.get(endpointId);
-    if (row === undefined) return;
-    const doubtUntil = until !== never && isCurrent(row) ? now + doubtMs : undefined;
-    this.#put(networkId, endpointId, { ...row, lostUntil: until, doubtUntil }, now);
+    const entry = this.#networks.get(networkId)?.entries.get(endpointId);
+    if (entry === undefined) return;
+    const doubtUntil = until !== never && isCurrent(entry) ? now + doubtMs : undefined;
+    this.#put(networkId, endpointId, { ...entry, lostUntil: until, doubtUntil }, now);
   }
 
   /** Marks all records as those of lost owners. They expire then, or earlier. @returns the IDs of all networks. */
   loseAll(until: number, now = until): string[] {
     for (const network of this.#networks.values()) {
-      for (const [endpointId, row] of invalidated(network).rows)
-        setRow(network, endpointId, {
-          ...row,
-          lostUntil: Math.min(row.lostUntil ?? until, until),
-          doubtUntil: row.doubtUntil && Math.min(row.doubtUntil, now + doubtMs),
+      for (const [endpointId, entry] of invalidated(network).entries)
+        setEntry(network, endpointId, {
+          ...entry,
+          lostUntil: Math.min(entry.lostUntil ?? until, until),
+          doubtUntil: entry.doubtUntil && Math.min(entry.doubtUntil, now + doubtMs),
         });
       for (const [endpointId, peer] of network.peers)
         network.peers.set(endpointId, { ...peer, lostUntil: Math.min(peer.lostUntil ?? until, until) });
@@ -154,8 +154,8 @@ export class ServiceTable {
   /** Lets the records of lost owners expire then, or earlier. */
   limitLost(until: number): void {
     for (const network of this.#networks.values()) {
-      for (const [endpointId, row] of lostRows(network))
-        setRow(network, endpointId, { ...row, lostUntil: Math.min(row.lostUntil ?? until, until) });
+      for (const [endpointId, entry] of lostEntries(network))
+        setEntry(network, endpointId, { ...entry, lostUntil: Math.min(entry.lostUntil ?? until, until) });
       for (const [endpointId, peer] of network.peers)
         if (peer.lostUntil === never) network.peers.set(endpointId, { ...peer, lostUntil: until });
     }
@@ -191,7 +191,7 @@ export class ServiceTable {
     { until, returning, isScoped, isResumed, callers, now = until }: Adoption,
   ): void {
     const network = this.#network(networkId);
-    const current = new Set([...network.rows.values()].filter(isConfirmed).map(({ record }) => record.address));
+    const current = new Set([...network.entries.values()].filter(isConfirmed).map(({ record }) => record.address));
     const range = parseRangeKey(key);
     const virtualIp = range ? '' : key;
     const scope = isScoped ? ('unknown' as const) : undefined;
@@ -211,18 +211,18 @@ export class ServiceTable {
         showsVirtualIp: callers?.get(address) === key,
         ...answers,
       };
-      setRow(network, `adopted ${key} ${address}`, { record, lostUntil: until, doubtUntil });
+      setEntry(network, `adopted ${key} ${address}`, { record, lostUntil: until, doubtUntil });
     }
   }
 
-  /** Deletes a record. @param address of the task; rows of lost owners with the same address are deleted, too. */
+  /** Deletes a record. @param address of the task; entries of lost owners with the same address are deleted, too. */
   delete(networkId: string, endpointId: string, address: string | undefined, now: number): void {
     const network = this.#networks.get(networkId);
     if (network === undefined) return;
-    const row = network.rows.get(endpointId);
-    const gone = new Map(lostRows(network).filter(([, { record }]) => record.address === address));
-    if (row !== undefined) gone.set(endpointId, row);
-    for (const id of gone.keys()) removeRow(invalidated(network), id);
+    const entry = network.entries.get(endpointId);
+    const gone = new Map(lostEntries(network).filter(([, { record }]) => record.address === address));
+    if (entry !== undefined) gone.set(endpointId, entry);
+    for (const id of gone.keys()) removeEntry(invalidated(network), id);
     for (const each of gone.values()) retire(network, each, now);
   }
 
@@ -233,7 +233,7 @@ export class ServiceTable {
   deleteEnded(ended: ReadonlySet<string>, now: number): Map<string, string[]> {
     const deleted = new Map<string, string[]>();
     for (const [networkId, network] of this.#networks) {
-      const lost = lostRows(network).map(([, { record }]) => record);
+      const lost = lostEntries(network).map(([, { record }]) => record);
       const isListed = ({ address }: BackendRecord): boolean => ended.has(`${networkId} ${address}`);
       // Nodes derive the IPv6 addresses of the ingress network, so the manager cannot list them.
       const names = new Set(lost.filter(isListed).flatMap(({ name }) => name ?? []));
@@ -250,10 +250,10 @@ export class ServiceTable {
   expire(now: number): string[] {
     const changed: string[] = [];
     for (const [networkId, network] of this.#networks) {
-      const overdue = lostRows(network).filter(([, { lostUntil }]) => lostUntil !== undefined && lostUntil <= now);
-      for (const [endpointId, row] of overdue) {
-        removeRow(network, endpointId);
-        retire(network, row, now);
+      const overdue = lostEntries(network).filter(([, { lostUntil }]) => lostUntil !== undefined && lostUntil <= now);
+      for (const [endpointId, entry] of overdue) {
+        removeEntry(network, endpointId);
+        retire(network, entry, now);
       }
       const peersBefore = network.peers.size;
       for (const [endpointId, { lostUntil }] of network.peers) {
@@ -265,7 +265,7 @@ export class ServiceTable {
         invalidated(network);
         changed.push(networkId);
       }
-      if (network.rows.size + network.retired.size + network.peers.size === 0) this.#networks.delete(networkId);
+      if (network.entries.size + network.retired.size + network.peers.size === 0) this.#networks.delete(networkId);
     }
     return changed;
   }
@@ -300,15 +300,15 @@ export class ServiceTable {
    * @returns the scopes of the ports that are not open everywhere. They are empty if they are not known yet.
    */
   scopes(networkId: string): Map<ServiceKey, PortScope[]> {
-    const rows = [...(this.#networks.get(networkId)?.rows.values() ?? [])];
+    const entries = [...(this.#networks.get(networkId)?.entries.values() ?? [])];
     const found = new Map<ServiceKey, Map<string, PortScope>>();
-    if (!rows.some(({ record }) => record.ports.some(({ scope }) => scope))) return new Map();
+    if (!entries.some(({ record }) => record.ports.some(({ scope }) => scope))) return new Map();
     const served = new Set(
-      rows
+      entries
         .filter(isCurrent)
         .flatMap(({ record }) => record.ports.map((port) => portKey(port.protocol, port.publishedPort))),
     );
-    for (const { record, lostUntil } of rows) {
+    for (const { record, lostUntil } of entries) {
       for (const { protocol, publishedPort, scope } of record.ports) {
         const key = portKey(protocol, publishedPort);
         if (scope === undefined || (lostUntil === never && served.has(key))) continue;
@@ -327,23 +327,23 @@ export class ServiceTable {
   steered(networkId: string): SteeredNetwork {
     const network = this.#networks.get(networkId);
     if (network === undefined) return steeredOf([], new Set());
-    const healthy = ({ record }: Row): boolean => !record.isStarting;
-    network.steered ??= steeredOf([...network.rows.values()].filter(healthy), peerAddresses(network));
+    const healthy = ({ record }: Entry): boolean => !record.isStarting;
+    network.steered ??= steeredOf([...network.entries.values()].filter(healthy), peerAddresses(network));
     return network.steered;
   }
 
   callers(networkId: string): Callers {
     const network = this.#networks.get(networkId);
     if (network === undefined) return new Map();
-    network.callers ??= callersOf([...network.rows.values()].map(({ record }) => record));
+    network.callers ??= callersOf([...network.entries.values()].map(({ record }) => record));
     return network.callers;
   }
 
   /** @returns published port → name of its service. */
   publishers(networkId: string): Map<ServiceKey, string> {
     const names = new Map<ServiceKey, string>();
-    for (const { record } of this.#networks.get(networkId)?.rows.values() ?? []) {
-      // Each task has a row for IPv4. After a restart of the daemon, its IPv6 row may be outdated.
+    for (const { record } of this.#networks.get(networkId)?.entries.values() ?? []) {
+      // Each task has an entry for IPv4. After a restart of the daemon, its IPv6 entry may be outdated.
       if (isIPv6(record.address)) continue;
       for (const { protocol, publishedPort } of record.ports) {
         const key = portKey(protocol, publishedPort);
@@ -355,7 +355,7 @@ export class ServiceTable {
 
   /** @returns the tasks whose records all say that they answer through the entrance. */
   returning(networkId: string): ReturningTasks {
-    const records = [...(this.#networks.get(networkId)?.rows.values() ?? [])].map(({ record }) => record);
+    const records = [...(this.#networks.get(networkId)?.entries.values() ?? [])].map(({ record }) => record);
     const tasks = new Map<string, readonly string[]>();
     for (const [address, own] of Map.groupBy(records, (record) => record.address)) {
       if (!own.every((record) => record.returnsToEntrance)) continue;
@@ -366,33 +366,33 @@ export class ServiceTable {
 
   /** @returns the addresses of all tasks, including those that get no new flows. */
   addresses(networkId: string): Set<string> {
-    const rows = this.#networks.get(networkId)?.rows.values() ?? [];
-    return new Set([...rows].map(({ record }) => record.address));
+    const entries = this.#networks.get(networkId)?.entries.values() ?? [];
+    return new Set([...entries].map(({ record }) => record.address));
   }
 
   /** @returns the records of present owners. */
   present(networkId: string): BackendRecord[] {
-    return [...(this.#networks.get(networkId)?.rows.values() ?? [])].filter(isConfirmed).map(({ record }) => record);
+    return [...(this.#networks.get(networkId)?.entries.values() ?? [])].filter(isConfirmed).map(({ record }) => record);
   }
 
-  /** Adds or replaces a row. */
-  #put(networkId: string, endpointId: string, row: Row, now: number): void {
+  /** Adds or replaces an entry. */
+  #put(networkId: string, endpointId: string, entry: Entry, now: number): void {
     const network = this.#network(networkId);
-    const before = network.rows.get(endpointId);
-    setRow(network, endpointId, row);
-    const superseded = supersede(network, row.record.address);
+    const before = network.entries.get(endpointId);
+    setEntry(network, endpointId, entry);
+    const superseded = supersede(network, entry.record.address);
     const lost = before && !isCurrent(before) ? [before, ...superseded] : superseded;
-    if (before?.wasKnown || lost.some(({ record }) => servedAlike(record, row.record)))
-      setRow(network, endpointId, { ...row, wasKnown: true });
-    network.retired.delete(row.record.virtualIp);
+    if (before?.wasKnown || lost.some(({ record }) => servedAlike(record, entry.record)))
+      setEntry(network, endpointId, { ...entry, wasKnown: true });
+    network.retired.delete(entry.record.virtualIp);
     for (const each of superseded) retire(network, each, now);
-    if (before !== undefined && before.record.virtualIp !== row.record.virtualIp) retire(network, before, now);
+    if (before !== undefined && before.record.virtualIp !== entry.record.virtualIp) retire(network, before, now);
   }
 
   /** @returns the network for a change, which clears its cached results. */
-  #network(networkId: string): NetworkRows {
+  #network(networkId: string): NetworkEntries {
     const answers = { virtual: undefined, published: undefined, steered: undefined, callers: undefined };
-    const empty = { rows: new Map(), lost: new Set<string>(), peers: new Map(), retired: new Map(), ...answers };
+    const empty = { entries: new Map(), lost: new Set<string>(), peers: new Map(), retired: new Map(), ...answers };
     const network = this.#networks.get(networkId) ?? empty;
     this.#networks.set(networkId, network);
     return invalidated(network);
@@ -400,7 +400,7 @@ export class ServiceTable {
 }
 
 /** Clears the cached results. */
-function invalidated(network: NetworkRows): NetworkRows {
+function invalidated(network: NetworkEntries): NetworkEntries {
   network.virtual = undefined;
   network.published = undefined;
   network.steered = undefined;
@@ -408,11 +408,13 @@ function invalidated(network: NetworkRows): NetworkRows {
   return network;
 }
 
-function steeredOf(rows: readonly Row[], reachable: ReadonlySet<string>): SteeredNetwork {
-  const addressesOf = (some: readonly Row[]) => new Set(some.map(({ record }) => record.address));
-  const awaitsPeer = (row: Row): boolean => isCurrent(row) && !reachable.has(row.record.address);
-  const doubtful = rows.filter((row) => !row.record.isDisabled && (row.doubtUntil !== undefined || awaitsPeer(row)));
-  const records = rows.some(({ record }) => record.balancing) ? rows.map(({ record }) => record) : [];
+function steeredOf(entries: readonly Entry[], reachable: ReadonlySet<string>): SteeredNetwork {
+  const addressesOf = (some: readonly Entry[]) => new Set(some.map(({ record }) => record.address));
+  const awaitsPeer = (entry: Entry): boolean => isCurrent(entry) && !reachable.has(entry.record.address);
+  const doubtful = entries.filter(
+    (entry) => !entry.record.isDisabled && (entry.doubtUntil !== undefined || awaitsPeer(entry)),
+  );
+  const records = entries.some(({ record }) => record.balancing) ? entries.map(({ record }) => record) : [];
   return {
     tasks: new Map(records.map(({ address, name = '', balancing }) => [address, { address, name, balancing }])),
     doubtful: addressesOf(doubtful),
@@ -421,34 +423,34 @@ function steeredOf(rows: readonly Row[], reachable: ReadonlySet<string>): Steere
 }
 
 /** @returns whether near or sticky balancing may choose differently now. */
-function endDoubts(network: NetworkRows, now: number): boolean {
-  const ended = lostRows(network).filter(([, { doubtUntil }]) => doubtUntil !== undefined && doubtUntil <= now);
+function endDoubts(network: NetworkEntries, now: number): boolean {
+  const ended = lostEntries(network).filter(([, { doubtUntil }]) => doubtUntil !== undefined && doubtUntil <= now);
   if (ended.length === 0) return false;
-  for (const [endpointId, row] of ended) setRow(network, endpointId, { ...row, doubtUntil: undefined });
+  for (const [endpointId, entry] of ended) setEntry(network, endpointId, { ...entry, doubtUntil: undefined });
   network.steered = undefined;
-  return [...network.rows.values()].some(({ record }) => record.balancing);
+  return [...network.entries.values()].some(({ record }) => record.balancing);
 }
 
-function virtualServicesOf(network: NetworkRows): Map<ServiceKey, readonly string[]> {
+function virtualServicesOf(network: NetworkEntries): Map<ServiceKey, readonly string[]> {
   const services = servicesOf(network, ({ virtualIp }) => (virtualIp === '' ? [] : [virtualIp]));
-  const inUse = new Set([...network.rows.values()].map(({ record }) => record.address));
+  const inUse = new Set([...network.entries.values()].map(({ record }) => record.address));
   for (const { address } of network.peers.values()) inUse.add(address);
   for (const key of network.retired.keys()) if (!services.has(key) && !inUse.has(key)) services.set(key, []);
   return services;
 }
 
-const peerAddresses = ({ peers }: NetworkRows): Set<string> =>
+const peerAddresses = ({ peers }: NetworkEntries): Set<string> =>
   new Set([...peers.values()].map(({ address }) => address));
 
 function servicesOf(
-  network: NetworkRows,
+  network: NetworkEntries,
   keysOf: (record: BackendRecord) => ServiceKey[],
 ): Map<ServiceKey, readonly string[]> {
   const reachable = peerAddresses(network);
   const present = new Map<ServiceKey, Set<string>>();
   const lastResort = new Map<ServiceKey, Set<string>>();
   const starting = new Map<ServiceKey, Set<string>>();
-  for (const { record, lostUntil, wasKnown } of network.rows.values()) {
+  for (const { record, lostUntil, wasKnown } of network.entries.values()) {
     for (const key of keysOf(record)) {
       const known = present.get(key) ?? new Set();
       present.set(key, known);
@@ -468,51 +470,53 @@ function servicesOf(
   return new Map([...present].map(choose));
 }
 
-/** An adopted row has either the virtual IP or the ports. */
+/** An adopted entry has either the virtual IP or the ports. */
 const servedAlike = (former: BackendRecord, next: BackendRecord): boolean =>
   !former.isDisabled &&
   !former.isStarting &&
   ((former.virtualIp !== '' && former.virtualIp === next.virtualIp) ||
     former.ports.some(({ publishedPort }) => next.ports.some((port) => port.publishedPort === publishedPort)));
 
-/** Deletes rows of lost owners for this address, if a current record has it. @returns the deleted rows. */
-function supersede(network: NetworkRows, address: string): Row[] {
-  const lost = lostRows(network).filter(([, { record }]) => record.address === address);
+/** Deletes entries of lost owners for this address, if a current record has it. @returns the deleted entries. */
+function supersede(network: NetworkEntries, address: string): Entry[] {
+  const lost = lostEntries(network).filter(([, { record }]) => record.address === address);
   if (lost.length === 0) return [];
-  const hasCurrentRecord = [...network.rows.values()].some((row) => row.record.address === address && isConfirmed(row));
+  const hasCurrentRecord = [...network.entries.values()].some(
+    (entry) => entry.record.address === address && isConfirmed(entry),
+  );
   if (!hasCurrentRecord) return [];
-  for (const [endpointId] of lost) removeRow(network, endpointId);
-  return lost.map(([, row]) => row);
+  for (const [endpointId] of lost) removeEntry(network, endpointId);
+  return lost.map(([, entry]) => entry);
 }
 
-function setRow({ rows, lost }: NetworkRows, endpointId: string, row: Row): void {
-  rows.set(endpointId, row);
-  if (isCurrent(row)) lost.delete(endpointId);
+function setEntry({ entries, lost }: NetworkEntries, endpointId: string, entry: Entry): void {
+  entries.set(endpointId, entry);
+  if (isCurrent(entry)) lost.delete(endpointId);
   else lost.add(endpointId);
 }
 
-function removeRow({ rows, lost }: NetworkRows, endpointId: string): void {
-  rows.delete(endpointId);
+function removeEntry({ entries, lost }: NetworkEntries, endpointId: string): void {
+  entries.delete(endpointId);
   lost.delete(endpointId);
 }
 
-/** @returns the rows whose owners are lost, without searching all rows. */
-function lostRows({ rows, lost }: NetworkRows): [string, Row][] {
-  return [...lost].flatMap((id): [string, Row][] => {
-    const row = rows.get(id);
-    return row === undefined ? [] : [[id, row]];
+/** @returns the entries whose owners are lost, without searching all entries. */
+function lostEntries({ entries, lost }: NetworkEntries): [string, Entry][] {
+  return [...lost].flatMap((id): [string, Entry][] => {
+    const entry = entries.get(id);
+    return entry === undefined ? [] : [[id, entry]];
   });
 }
 
 /** Whether the owner of the record is present. */
-const isCurrent = ({ lostUntil }: Row): boolean => lostUntil === undefined;
+const isCurrent = ({ lostUntil }: Entry): boolean => lostUntil === undefined;
 
 /** A starting task does not replace what is known of its address: it may be a healthy one whose daemon has restarted. */
-const isConfirmed = (row: Row): boolean => isCurrent(row) && !row.record.isStarting;
+const isConfirmed = (entry: Entry): boolean => isCurrent(entry) && !entry.record.isStarting;
 
-/** Keeps the virtual IP of a deleted row for a while, if no other row has it, so that connections to it are refused. */
-function retire(network: NetworkRows, { record: { virtualIp } }: Row, now: number): void {
+/** Keeps the virtual IP of a deleted entry for a while, if no other entry has it, so that connections to it are refused. */
+function retire(network: NetworkEntries, { record: { virtualIp } }: Entry, now: number): void {
   if (virtualIp === '') return;
-  for (const { record } of network.rows.values()) if (record.virtualIp === virtualIp) return;
+  for (const { record } of network.entries.values()) if (record.virtualIp === virtualIp) return;
   network.retired.set(virtualIp, now + retiredMs);
 }

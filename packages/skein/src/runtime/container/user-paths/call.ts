@@ -11,7 +11,7 @@ import { unlessAborted } from '../../../base/time/clock.ts';
 import { abandon, supervise } from './children.ts';
 import { DeadMount, mountPatienceMs, reach } from './probe.ts';
 import { type Reply, type Request, resultOf } from './protocol.ts';
-import type { Place, Storage } from './storage.ts';
+import type { Storage, StoragePlace } from './storage.ts';
 
 /** A helper takes about 50 MB. The limit applies to each kind of call on each mount, so long copies delay no start. */
 const mostHelpers = 8;
@@ -72,7 +72,7 @@ export class PathCall<Args extends unknown[], Result> {
 
   /** @throws DeadMount when the helper is stuck. */
   async #watch(
-    places: readonly Place[],
+    places: readonly StoragePlace[],
     progress: Progress,
     patienceMs: number | undefined,
     signal: AbortSignal,

@@ -2,7 +2,7 @@
 import { SkeinError } from '../../../base/errors.ts';
 import { printable } from '../../../base/text/printable.ts';
 import { runForMount } from './children.ts';
-import type { Place } from './storage.ts';
+import type { StoragePlace } from './storage.ts';
 
 /** How long a caller waits for a mount, unless it has a reason to give up earlier. Disks spin up, and servers fail over. */
 export const mountPatienceMs = 60_000;
@@ -92,7 +92,10 @@ const probes = new Map<string, Probe>();
  * Waits until each place has answered, one after the other. An error such as a missing file is an answer, too.
  * @returns the path of the last place without links, if it was found. @throws DeadMount.
  */
-export async function reach(places: readonly Place[], patienceMs = mountPatienceMs): Promise<string | undefined> {
+export async function reach(
+  places: readonly StoragePlace[],
+  patienceMs = mountPatienceMs,
+): Promise<string | undefined> {
   let last: Answer = {};
   for (const place of places) {
     const { since, waiters } = probes.get(place.key) ?? startProbe(place);
@@ -105,7 +108,7 @@ export async function reach(places: readonly Place[], patienceMs = mountPatience
   return last.path;
 }
 
-function startProbe({ key, path }: Place): Probe {
+function startProbe({ key, path }: StoragePlace): Probe {
   const probe: Probe = { since: performance.now(), waiters: new Set() };
   const answer = runForMount('sh', ['-c', probeScript, 'sh', path], longestProbeMs).then(
     ({ code, output, errors }): Answer => {

@@ -8,7 +8,7 @@ import { maximumSymlinks, partsOf } from '../files/root-directory.ts';
 import { isWithin, type MountEntry, mountContaining, readMountTable } from '../mounts/table.ts';
 
 /** Something that can stop answering. */
-export interface Place {
+export interface StoragePlace {
   /** Places with the same key answer or hang together. */
   readonly key: string;
   /** Leads this process there. */
@@ -20,9 +20,9 @@ export interface Place {
 /** Without any place, a call is safe in the daemon itself. */
 export interface Storage {
   /** On the way to the path, outermost first. On the host, the path itself is the last. */
-  readonly needed: readonly Place[];
+  readonly needed: readonly StoragePlace[];
   /** Reached by some calls only, such as the mounts below a directory. */
-  readonly possible: readonly Place[];
+  readonly possible: readonly StoragePlace[];
 }
 
 const memoryTypes =
@@ -45,7 +45,7 @@ interface Tree {
   /** Comes before each path. */
   readonly prefix: string;
   /** By mount point. */
-  readonly foreign: ReadonlyMap<string, Place>;
+  readonly foreign: ReadonlyMap<string, StoragePlace>;
 }
 
 function treeOf(table: readonly MountEntry[], prefix: string): Tree {
@@ -54,7 +54,7 @@ function treeOf(table: readonly MountEntry[], prefix: string): Tree {
   const foreign = [...visible.values()]
     .filter(({ type, device }) => !memoryTypes.test(type) && device !== root && !ownDevices.has(device))
     .sort((left, right) => left.point.length - right.point.length)
-    .map(({ device, point, type, source }): [string, Place] => [
+    .map(({ device, point, type, source }): [string, StoragePlace] => [
       point,
       { key: device, path: prefix + point, name: `the mount ${point} (${type}, ${source})` },
     ]);
@@ -81,7 +81,7 @@ async function resolvedIn({ prefix, foreign }: Tree, path: string): Promise<stri
   return resolved;
 }
 
-const placesWhere = ({ foreign }: Tree, matches: (point: string) => boolean): Place[] =>
+const placesWhere = ({ foreign }: Tree, matches: (point: string) => boolean): StoragePlace[] =>
   [...foreign].flatMap(([point, place]) => (matches(point) ? place : []));
 
 /** @param reach `below` for a call that also enters the directories at the path. */

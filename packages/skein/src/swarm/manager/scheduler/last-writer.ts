@@ -5,7 +5,7 @@ import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode, isOutdated, isWanted, setDesiredState } from '../tasks.ts';
 import { describeVolume, nodeName, slotName } from '../volumes/claims.ts';
 import { type SlotSpec, slotSpecOf } from '../volumes/data.ts';
-import { overlaps, type Place, placesOf } from '../writers/places.ts';
+import { type DataPlace, overlaps, placesOf } from '../writers/places.ts';
 import { conflictOf, isGuarded } from '../writers/rivals.ts';
 
 /** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
@@ -36,7 +36,7 @@ export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string
 const isSameSlot = ({ service, slot }: SlotSpec, task: Task): boolean =>
   task.serviceId === service.id && task.slot === slot;
 
-function isInTheWay(tx: ReadTransaction, slot: SlotSpec, place: Place, other: Task): boolean {
+function isInTheWay(tx: ReadTransaction, slot: SlotSpec, place: DataPlace, other: Task): boolean {
   if (isWanted(other) && !isSameSlot(slot, other)) return false;
   // Tasks on shared storage fail over, although their host may only be cut off.
   if (tx.get('node', other.nodeId)?.status?.state !== NodeStatus_State.READY) return false;

@@ -7,7 +7,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { claimsIn, isCurrent, Kind } from '../volumes/claims.ts';
 import { kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, serviceName, sourceOf } from '../volumes/data.ts';
 
-export interface Place {
+export interface DataPlace {
   /** The volume's name, or the source of a bind mount. */
   readonly volume: string;
   /** `node`: each node has its own. All nodes reach the same volume of a global `plugin`, or the same `server`, as with NFS. */
@@ -22,7 +22,7 @@ const logs = /^\/var\/log(\/|$)/;
 
 const asDirectory = (path: string): string => posix.normalize(`${path}/`);
 
-export function placesOf(tx: ReadTransaction, slot: SlotSpec): Place[] {
+export function placesOf(tx: ReadTransaction, slot: SlotSpec): DataPlace[] {
   if (slot.service.spec?.mode.case !== 'replicated') return [];
   return mountsOf(slot.spec).flatMap((mount) => {
     const volume = mount.readOnly ? undefined : nameOf(mount, slot);
@@ -37,12 +37,12 @@ const nameOf = (mount: Mount, slot: SlotSpec): string | undefined =>
   sourceOf(mount, slot) ??
   (/\.Node/.test(mount.source) && !/\.(Task|Service)/.test(mount.source) ? mount.source : undefined);
 
-function ofBind(source: string, target: string): Place | undefined {
+function ofBind(source: string, target: string): DataPlace | undefined {
   if (isSystemPath(source) || socketOrSettings.test(source) || logs.test(target)) return undefined;
   return { volume: source, reach: 'node', path: asDirectory(source) };
 }
 
-function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: string): Place | undefined {
+function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: string): DataPlace | undefined {
   const { type = '', o = '', device = '' } = mount.volumeOptions?.driverConfig?.options ?? {};
   // Only the node knows the driver and the options of an external volume.
   const claim = claimsIn(tx)
@@ -61,7 +61,7 @@ function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: str
 }
 
 /** @returns whether the two hold the same files, if they are on one node. */
-export function overlaps(a: Place, b: Place): boolean {
+export function overlaps(a: DataPlace, b: DataPlace): boolean {
   if (a.reach !== b.reach) return false;
   if (a.volume === b.volume) return true;
   return a.path !== undefined && b.path !== undefined && (a.path.startsWith(b.path) || b.path.startsWith(a.path));

@@ -10,7 +10,7 @@ import { hasDefault } from '../defaults.ts';
 import { createdMs, isOnNode, isWanted } from '../tasks.ts';
 import { claimsIn, describeVolume, isCurrent, Kind, nodeName, slotName } from '../volumes/claims.ts';
 import { mountsOf, policyOf, type SlotSpec, serviceName } from '../volumes/data.ts';
-import { overlaps, type Place, placesOf } from './places.ts';
+import { type DataPlace, overlaps, placesOf } from './places.ts';
 import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './rule.ts';
 
 const stackLabel = 'com.docker.stack.namespace';
@@ -29,7 +29,7 @@ export interface Conflict {
 export interface Rival extends Conflict {
   readonly nodeId: string;
   /** Of the arriving slot. */
-  readonly place: Place;
+  readonly place: DataPlace;
   /** The arriving slot has to keep away. Otherwise the user gets a warning. */
   readonly isEnforced: boolean;
 }
@@ -79,7 +79,7 @@ export function writerOf({ service, slot }: Slot): Writer {
 }
 
 /** @returns whether the service is guarded for this form of data. Without a file's record, Skein cannot know who may use a server. */
-export function isGuarded(tx: ReadTransaction, service: Service, { reach }: Pick<Place, 'reach'>): boolean {
+export function isGuarded(tx: ReadTransaction, service: Service, { reach }: Pick<DataPlace, 'reach'>): boolean {
   const writer = writerOf({ service, slot: 1n });
   if (asksToShare(writer)) return false;
   if (writer.declaration) return true;
@@ -136,7 +136,7 @@ export function holdersOf(tx: ReadTransaction, services: readonly Service[] = tx
 }
 
 /** @returns whether the slot writes there already. Its next task then adds no writer. */
-export function holds(tx: ReadTransaction, { service, slot }: Slot, place: Place, nodeId?: string): boolean {
+export function holds(tx: ReadTransaction, { service, slot }: Slot, place: DataPlace, nodeId?: string): boolean {
   // A move takes all writers along.
   const isMovedThere = claimsIn(tx)
     .ofSlot(serviceName(service), slot)
