@@ -11,7 +11,7 @@ export const rules = {
 } as const;
 export type Rule = keyof typeof rules;
 
-/** The situations in which a rule does not hold. The guide has each of these texts, word for word. */
+/** The situations in which a rule does not hold. docs/reference/volumes.md has each text, word for word. */
 export const excuses = {
   failover: 'starts elsewhere on a new volume',
   takenOver: "Another service can take over a removed service's copy",
