@@ -35,7 +35,7 @@ interface Pair {
 export function reach(world: World): Rule {
   const pairs = new Map<string, Pair>();
   /** By address. */
-  const containers = new Map<string, Container>();
+  const containers = new Map<string, { readonly container: Container; readonly startedAt: number }>();
   const serves = ({ state, taskId }: Container): boolean => state === 'running' && !world.unwanted.has(taskId);
 
   const newAddresses = new NewAddresses(world);
@@ -50,8 +50,12 @@ export function reach(world: World): Rule {
     const awayMs = world.hostOf(client.kernel).troubledMs(detectionMs, 'away', 'restart');
     const isUnnoticed = (address: string): boolean => {
       const other = containers.get(address);
-      const lostMs = other ? world.hostOf(other.kernel).troubledMs(detectionMs + awayMs, 'host') : 0;
-      return lostMs > 0 ? lostMs <= detectionMs + awayMs : other?.state === 'exited' && awayMs > 0;
+      if (other === undefined) return false;
+      const { kernel, state } = other.container;
+      // An outage that was over when the task started has given nobody time to notice this one.
+      const withinMs = Math.min(detectionMs + awayMs, world.now - other.startedAt);
+      const lostMs = world.hostOf(kernel).troubledMs(withinMs, 'host');
+      return lostMs > 0 ? lostMs <= detectionMs + awayMs : state === 'exited' && awayMs > 0;
     };
     const awaits = addresses.length > 0 && wasOut(server, detectionMs + awayMs) && addresses.every(isUnnoticed);
     return awaits && "it is a last resort, and the client's daemon cannot know yet that the other tasks have ended";
@@ -77,7 +81,8 @@ export function reach(world: World): Rule {
   }
 
   return {
-    started: (container) => void containers.set(container.namespace?.links[0]?.address ?? '', container),
+    started: (container) =>
+      void containers.set(container.namespace?.links[0]?.address ?? '', { container, startedAt: world.now }),
     virtualIpsChanged: judge,
     everySecond() {
       for (const { daemon, kernel } of world.hosts) {
