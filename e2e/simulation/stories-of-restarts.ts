@@ -6,6 +6,7 @@ import { PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/type
 import { rotateKeys } from '../../packages/skein/src/swarm/manager/keymanager.ts';
 import type { Store } from '../../packages/skein/src/swarm/store/index.ts';
 import { specOf } from './application.ts';
+import type { Commands } from './commands.ts';
 import type { Host } from './host.ts';
 import { absent } from './rules/changes.ts';
 import { wrongPeers } from './rules/peers.ts';
@@ -36,16 +37,18 @@ async function expectTasks(world: World, hosts: readonly Host[]): Promise<void> 
 
 const isInGossip = ({ daemon }: Host): boolean => daemon?.view()?.report() !== undefined;
 
+const useWireguard = (user: Commands): Promise<unknown> =>
+  user.ask('swarm update --data-path wireguard', (control) =>
+    control.changeNetwork({ wireguard: true, port: 4790, addressPools: [] }),
+  );
+
 /** All workers restart at once, so none can introduce itself to another. Then one of them dies. */
 const deathAfterRestarts = (wireguard: boolean): Plan => ({
   hosts: 4,
   managers: 1,
   async story(world, user) {
     const [manager, first, second, victim] = world.hosts as [Host, Host, Host, Host];
-    if (wireguard)
-      await user.ask('swarm update --data-path wireguard', (control) =>
-        control.changeNetwork({ wireguard, port: 4790, addressPools: [] }),
-      );
+    if (wireguard) await useWireguard(user);
     await sleep(40_000);
     world.check(planned, first.machine.tunnels.size !== Number(wireguard) && 'node2 has another data path');
     using _off = manager.trouble('host');
@@ -64,7 +67,27 @@ const deathAfterRestarts = (wireguard: boolean): Plan => ({
   },
 });
 
+/** The disk stays full for longer than other hosts remember the former daemon's records. */
+const restartOnFullDisk = (wireguard: boolean): Plan => ({
+  hosts: 3,
+  managers: 1,
+  async story(world, user) {
+    const [manager, , host] = world.hosts as [Host, Host, Host];
+    if (wireguard) await useWireguard(user);
+    await sleep(40_000);
+    using _full = host.trouble('disk');
+    host.disk.isFull = true;
+    for (const each of [host, manager]) each.kill(1_000);
+    await sleep(90_000);
+    const wrong = world.hosts.map((each) => wrongTasks(each, world.hosts)).find(Boolean);
+    world.check('a restarted daemon needs no room for its running tasks', wrong);
+    host.disk.isFull = false;
+  },
+});
+
 export const storiesOfRestarts: Record<string, Plan> = {
+  'restart-on-a-full-disk': restartOnFullDisk(false),
+  'restart-on-a-full-disk-in-wireguard': restartOnFullDisk(true),
   'death-after-restarts-without-a-manager': deathAfterRestarts(false),
   'death-after-restarts-without-a-manager-in-wireguard': deathAfterRestarts(true),
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempDisposableSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { mkdtempDisposableSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -39,4 +40,30 @@ test('the next owner removes the writes that a crash has interrupted, and no oth
   for (const name of ['kept.json.new', 'first.json.new', 'notes.new']) writeFileSync(join(directory.path, name), '"ne');
   assert.deepEqual([...new Collection(directory.path, silentLogger()).all()], [['kept', 'old']]);
   assert.deepEqual(readdirSync(directory.path), ['kept.json', 'notes.new']);
+});
+
+test('a full disk refuses only a value that the next owner would miss', (t) => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-state-'));
+  const lasting = ({ address }: { address: string; id: number }) => address;
+  const open = () => new Collection(directory.path, silentLogger(), undefined, { lasting });
+  open().put('key', { address: 'a', id: 1 });
+  const state = open();
+  {
+    let code = 'ENOSPC';
+    const write = t.mock.method(fs, 'writeFileSync', () => {
+      throw Object.assign(new Error(code), { code });
+    });
+    syncBuiltinESMExports();
+    using cleanup = new DisposableStack();
+    cleanup.defer(syncBuiltinESMExports);
+    cleanup.defer(() => write.mock.restore());
+    state.put('key', { address: 'a', id: 2 });
+    new Collection(directory.path, silentLogger()).put('key', { id: 1, address: 'a' });
+    assert.throws(() => state.put('key', { address: 'b', id: 2 }), /ENOSPC/);
+    assert.throws(() => state.put('other', { address: 'a', id: 2 }), /ENOSPC/);
+    code = 'EIO';
+    assert.throws(() => state.put('key', { address: 'a', id: 2 }), /EIO/);
+  }
+  state.put('key', { address: 'a', id: 2 });
+  assert.deepEqual([...open().all()], [['key', { address: 'a', id: 2 }]]);
 });

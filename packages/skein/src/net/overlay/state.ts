@@ -92,6 +92,16 @@ export const overlayRecords = (directory: string) => ({
   gateway: { directory: join(directory, 'gateway'), shape: shapes.gateway },
 });
 
+/** Every reader gives an endpoint a new ID. */
+const withoutId = (endpoint: StoredEndpoint | undefined) => endpoint && { ...endpoint, id: '' };
+
+/** Readers take a network from its own record. */
+const lastingOf = ({ spec, endpoints, gateway }: StoredContainer) => ({
+  spec: { ...spec, endpoints: spec.endpoints.map((endpoint) => ({ ...endpoint, network: endpoint.network.id })) },
+  endpoints: endpoints.map(withoutId),
+  gateway: withoutId(gateway),
+});
+
 export class OverlayState {
   readonly containers: Collection<StoredContainer>;
   readonly networks: Collection<StoredNetwork>;
@@ -100,8 +110,10 @@ export class OverlayState {
 
   constructor(directory: string, logger: Logger) {
     const { containers, networks, gateway } = overlayRecords(directory);
-    this.containers = new Collection(containers.directory, logger, containers.shape);
-    this.networks = new Collection(networks.directory, logger, networks.shape);
+    this.containers = new Collection(containers.directory, logger, containers.shape, { lasting: lastingOf });
+    this.networks = new Collection(networks.directory, logger, networks.shape, {
+      lasting: (each) => ({ ...each, loadBalancer: withoutId(each.loadBalancer) }),
+    });
     this.gateway = new Collection(gateway.directory, logger, gateway.shape);
     this.keyUse = new Collection(join(directory, 'encryption'), logger, shapes.keyUse, { isReplaceable: true });
   }
