@@ -5,6 +5,7 @@ import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
+import { absent } from './rules/changes.ts';
 import type { Plan } from './scenario.ts';
 import { storiesOfAddresses } from './stories-of-addresses.ts';
 import { storiesOfRestarts } from './stories-of-restarts.ts';
@@ -191,6 +192,25 @@ export const stories: Record<string, Plan> = {
         await sleep(minuteMs / 2);
         world.check('each due time has one run', runs !== 1 && `${runs} runs after a death ${lagMs} ms later`);
       }
+    },
+  },
+
+  // Its connections may hang, which is a limit (ADR 0032). But its tasks are replaced, and their records go.
+  'removal-of-a-dead-host-that-is-not-down': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      const host = lastHost(world);
+      using _removed = host.trouble('left');
+      const off = hit(world, 'power cut', host, 30_000);
+      await user.ask('node rm --force node3', (control, { sets }) => {
+        sets(`node ${host.nodeId}`, absent);
+        control.removeNode(host.nodeId, true);
+      });
+      await off;
+      await sleep(5_000);
+      await user.attempt('node3 leaves', () => host.call((node) => node.leave(true)));
+      await user.insist(() => user.join(host, 'worker'));
     },
   },
 

@@ -155,6 +155,8 @@ export function endedTasks(world: World): Rule {
   const containers = new Map<string, Container>();
   /** By task and client. */
   const judged = new Set<string>();
+  /** The containers whose node was removed before the leader knew of their end. */
+  const orphans = new Set<string>();
 
   function isKnown(tx: ReadTransaction, { taskId, kernel }: Container): boolean {
     const task = tx.get('task', taskId);
@@ -164,7 +166,8 @@ export function endedTasks(world: World): Rule {
     return isReplaced || (task.status?.state ?? 0) > TaskState.RUNNING;
   }
 
-  function excuseOf(client: Host, { kernel }: Container, ageMs: number): Finding {
+  function excuseOf(client: Host, { id, kernel }: Container, ageMs: number): Finding {
+    if (orphans.has(id)) return 'a user has removed its node before that counted as down, which is a documented limit';
     if (!canHear(world, client)) return unheard;
     if (world.leaderSince >= world.now - ageMs) return 'another manager leads, which has not heard the report';
     const view = client.daemon?.view();
@@ -179,9 +182,12 @@ export function endedTasks(world: World): Rule {
   return {
     started: (container) => void containers.set(addressOf(container), container),
     committed: (_, { control }) =>
-      news.set(
-        control.store.view((tx) => [...containers.values()].filter((each) => isKnown(tx, each))).map(({ id }) => id),
-      ),
+      control.store.view((tx) => {
+        const known = [...containers.values()].filter((each) => isKnown(tx, each));
+        for (const { id, taskId } of known)
+          if (news.ageMs(id) < 0 && tx.get('task', taskId)?.status?.state === TaskState.ORPHANED) orphans.add(id);
+        news.set(known.map(({ id }) => id));
+      }),
     restored: () => news.set([]),
     tookForDead(kernel, address) {
       const container = containers.get(address);
