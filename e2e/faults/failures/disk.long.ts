@@ -61,6 +61,23 @@ test('a node looks after its disk', { timeout: 1_200_000 }, async (t) => {
     }
   });
 
+  await t.test('a daemon that restarts on a full disk publishes its running tasks', async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const script = 'while sleep 0.5; do nslookup tasks.kept 2>&1 | grep -c "^Address: "; done';
+    await manager(`docker network create -d overlay kept; docker service create --detach --init --name kept \\
+      --network kept --publish 8080:80 --mode global ubuntu sh -c '${script}'`);
+    cleanup.defer(async () => void (await manager('docker service rm kept')));
+    const finds = (count: number) => async (): Promise<boolean> =>
+      Number(await manager('docker logs --tail 1 $(docker ps -qf name=kept)')) === count;
+    await until('node1 finds both tasks', finds(2));
+    await cluster.lab.stopDaemon('node2', 'SIGKILL');
+    const file = await fill(cluster, cleanup, 65_536);
+    await worker(`cat /dev/zero >>${file} || true`);
+    await until('the task on node2 is only a last resort', finds(1));
+    await cluster.lab.startDaemon('node2');
+    await until('node1 finds both tasks again', finds(2));
+  });
+
   await t.test('under pressure, the build cache goes, and the built image stays', async () => {
     await using cleanup = new AsyncDisposableStack();
     const dockerfile = 'FROM ubuntu\\nRUN head -c 8m /dev/urandom >/big\\n';
