@@ -6,7 +6,6 @@ export const contestants = {
   'skein-variant': 'Skein with flags',
   'skein-uncached': 'Skein without the flow cache',
   'skein-0.2.0': 'Skein 0.2.0',
-  'dockerd-28': 'dockerd 28',
   'bare-stateful': 'bare host with a firewall',
 } as const;
 export type Contestant = keyof typeof contestants;

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { availableParallelism, cpus, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Contestant } from './contestants.ts';
+import { engineVersions } from './stage/versions.ts';
 
 export interface Origin {
   readonly date: string;
@@ -34,7 +35,9 @@ export interface Machine {
   readonly memoryGb: number;
   readonly kernel: string;
   readonly dockerd: string;
+  /** Skein's. */
   readonly containerd: string;
+  readonly runc?: string;
   readonly node: string;
   /** Load average of the minute before. The benchmark needs an idle machine. */
   readonly loadBefore: number;
@@ -60,23 +63,25 @@ export function writeRun(directory: string, run: Run): void {
   renameSync(`${file}.new`, file);
 }
 
-/** @returns the run with the sections of a later one, which keep their origin. */
+/** The version that names dockerd's column, such as `28.5`. */
+export const dockerdRelease = ({ dockerd }: Machine): string => dockerd.split('.', 2).join('.');
+
+/** @returns the run with the sections of a later one, which keep their origin. @throws Error if their dockerds differ. */
 export function amended(run: Run, { date, commit, machine, sections }: Run): Run {
+  if (dockerdRelease(machine) !== dockerdRelease(run.machine))
+    throw new Error(`the published run has dockerd ${run.machine.dockerd}, not ${machine.dockerd}: run all sections`);
   const later = Object.entries(sections).map(([name, own]) => [name, { ...own, origin: { date, commit, machine } }]);
   return { ...run, sections: { ...run.sections, ...Object.fromEntries(later) } };
 }
 
 /** @returns a description of the machine. */
 export function describeMachine(): Machine {
-  const firstLine = (file: string, ...args: string[]): string =>
-    execFileSync(file, args, { encoding: 'utf8' }).split('\n')[0] ?? '';
   return {
     cpu: cpus()[0]?.model ?? 'unknown',
     cores: availableParallelism(),
     memoryGb: Math.round(totalmem() / 2 ** 30),
     kernel: release(),
-    dockerd: firstLine('dockerd', '--version').replace('Docker version ', ''),
-    containerd: firstLine('containerd', '--version').replace('containerd github.com/containerd/containerd ', ''),
+    ...engineVersions(),
     node: process.version,
     loadBefore: Number(readFileSync('/proc/loadavg', 'utf8').split(' ')[0]),
   };

@@ -95,12 +95,13 @@ else if (options.render) {
 } else {
   const run = options.resume ? readRun(saved) : newRun();
   checkCommit(run);
-  documents(run); // A page that cannot be written shows now, not after the measurements.
+  const whole = (): Run => (options.amend ? amended(readRun(published), run) : run);
+  documents(whole()); // A page that cannot be written shows now, not after the measurements.
   await measure(run);
   report(run);
   checkCommit(run);
-  const whole = options.amend ? amended(readRun(published), run) : run;
-  writeRun(options.output ?? published, whole);
-  writeDocuments(options.output ?? checkout, whole);
+  const result = whole();
+  writeRun(options.output ?? published, result);
+  writeDocuments(options.output ?? checkout, result);
   say(options.output === undefined ? 'published: commit the changed files' : `written to ${options.output}`);
 }

@@ -98,8 +98,7 @@ test('pages for users name no test files', () => {
 
 test('only the table of releases names commits', () => {
   const table = 'docs/reference/releases.md';
-  // The benchmarks name the build of dockerd.
-  const commit = /(?<!build )\b(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,8}\b/g;
+  const commit = /\b(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,8}\b/g;
   // A benchmark's result belongs to the commit that it measured.
   const others = pages.filter((page) => page !== table && !page.startsWith('bench/results/'));
   assert.deepEqual(mentions(others, commit), []);

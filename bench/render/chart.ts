@@ -1,8 +1,8 @@
 /** A chart of the share of the bare host's speed that an overlay keeps, and of start times. */
 
 import type { Contestant } from '../contestants.ts';
-import { medianOf, type Results, ratioOf } from '../results.ts';
-import { number } from './tables.ts';
+import { medianOf, type Results, type Run, ratioOf } from '../results.ts';
+import { number, titleOf } from './tables.ts';
 
 interface Bar {
   readonly contestant: Contestant;
@@ -53,7 +53,8 @@ const timeRows: readonly [string, string][] = [
 ];
 
 /** @returns an SVG document that is readable on light and dark pages, without a style sheet. */
-export function chart(results: Results): string {
+export function chart(run: Run): string {
+  const results = run.sections;
   const traffic = trafficRows.flatMap(([id, label]) => row(label, relative(results, id)));
   const times = timeRows.flatMap(([id, label]) => row(label, absolute(results, id)));
   const panels: Panel[] = [
@@ -73,7 +74,7 @@ export function chart(results: Results): string {
   });
   const height = y + titleHeight;
   const background = `<rect width="${width}" height="${height}" fill="#ffffff"/>`;
-  return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="12" fill="#1c1e21">\n<title>Skein beside dockerd and the bare host</title>\n${background}\n${parts.join('\n')}\n${legend(y)}\n</svg>\n`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="12" fill="#1c1e21">\n<title>Skein beside dockerd and the bare host</title>\n${background}\n${parts.join('\n')}\n${legend(run, y)}\n</svg>\n`;
 }
 
 const compared: readonly Contestant[] = ['skein', 'dockerd'];
@@ -124,13 +125,10 @@ function drawPanel({ title, rows, full, mark }: Panel, top: number): { text: str
   return { text: parts.join('\n'), end: y };
 }
 
-function legend(y: number): string {
-  const entries: readonly [Contestant, string][] = [
-    ['skein', 'Skein'],
-    ['dockerd', 'dockerd'],
-  ];
-  return entries
-    .map(([contestant, label], index) => {
+function legend(run: Run, y: number): string {
+  return compared
+    .map((contestant, index) => {
+      const label = titleOf(run, contestant);
       const x = labelWidth + index * 140;
       return `<rect x="${x}" y="${y}" width="11" height="11" fill="${colours[contestant]}"/><text x="${x + 17}" y="${y + 10}">${label}</text>`;
     })

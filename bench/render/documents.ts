@@ -15,7 +15,7 @@ export function documents(run: Run): Record<string, string> {
   return {
     'README.md': filled('README.md', headline(run)),
     'docs/internals/benchmarks.md': filled('docs/internals/benchmarks.md', figures(run, picture)),
-    [`docs/internals/${picture}`]: chart(run.sections),
+    [`docs/internals/${picture}`]: chart(run),
     'bench/results/latest.md': allMeasures(run),
   };
 }

@@ -35,10 +35,6 @@ const engineRows = [
 ];
 
 const portRows = ['keep', 'close'].flatMap((mode) => ['mesh', 'remote', 'host'].map((path) => `http.${mode}.${path}`));
-const newestRows = [
-  ...['keep', 'close'].flatMap((mode) => ['host', 'run', 'overlay'].map((path) => `http.${mode}.${path}`)),
-  ...['dns.rate', 'managers.idle.1', 'managers.idle.3', 'memory.idle', 'managers.failover'],
-];
 
 const of = (measure: string, contestant: Contestant = 'skein'): Figure => ({ measure, contestant });
 /** Ratios between two rows. */
@@ -63,7 +59,7 @@ export function headline(run: Run): string {
   return [
     measureTable(run, 'markdown', headlineRows, published),
     `The hosts are namespaces on one machine with ${run.machine.cores} CPUs, without network cards, and their links have Linux's default segments of 64 KB.\n` +
-      'Brackets show the spread, and arrows the better direction. [Benchmarks](docs/internals/benchmarks.md) has the machine, the method and more rows.',
+      'Brackets show the spread, and arrows the better direction. A dash means not measured. [Benchmarks](docs/internals/benchmarks.md) has the machine, the method and more rows.',
   ].join('\n\n');
 }
 
@@ -91,11 +87,9 @@ export function figures(run: Run, picture: string): string {
       ? ['## One image on five nodes', measureTable(run, 'markdown', Object.keys(pulls.measures), published)]
       : []),
     '## Everyday commands',
-    measureTable(run, 'markdown', Object.keys(everyday.measures), ['skein', 'dockerd', 'dockerd-28']),
+    measureTable(run, 'markdown', Object.keys(everyday.measures), published),
     '## Beside a host with a stateful firewall',
     measureTable(run, 'markdown', portRows, ['skein', 'bare-stateful']),
-    '## Beside the newest dockerd',
-    measureTable(run, 'markdown', newestRows, ['skein', 'dockerd-28']),
     '## Costs',
     layOut('markdown', ['', 'ratio'], ratios),
     ...scale.flatMap(({ measures }) => [
@@ -117,17 +111,20 @@ function origin(run: Run): string {
   const later = amendments(run).map(
     ([name, own]) => `The section \`${name}\` comes from a later run, ${conditions(own)}`,
   );
-  return [`${later.length > 0 ? 'Most' : 'All'} figures come from one run, ${conditions(run)}`, ...later].join('\n\n');
+  const share = later.length > 0 ? 'Most' : 'All';
+  const first = `${share} figures come from one run beside dockerd ${run.machine.dockerd}, ${conditions(run)}`;
+  return [first, ...later].join('\n\n');
 }
 
 const amendments = (run: Run): (readonly [section: string, Origin])[] =>
   Object.entries(run.sections).flatMap(([name, { origin: own }]) => (own ? [[name, own] as const] : []));
 
 function conditions({ date, machine }: Origin): string {
-  const { cpu, cores, memoryGb, kernel, dockerd, containerd, node, loadBefore } = machine;
+  const { cpu, cores, memoryGb, kernel, containerd, runc, node, loadBefore } = machine;
+  const programs = [`Skein with Node ${node} and containerd ${containerd}`, ...(runc ? [`runc ${runc}`] : [])];
   return (
     `on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
-    `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; dockerd ${dockerd}; containerd ${containerd}; Node ${node}.`
+    `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; ${programs.join('; ')}.`
   );
 }
 

@@ -2,7 +2,16 @@
 
 import { type Contestant, contestants } from '../contestants.ts';
 import { goals, isReached } from '../goals.ts';
-import { type Figure, median, medianOf, type Results, type Run, ratiosOf, spreadOf } from '../results.ts';
+import {
+  dockerdRelease,
+  type Figure,
+  median,
+  medianOf,
+  type Results,
+  type Run,
+  ratiosOf,
+  spreadOf,
+} from '../results.ts';
 import { sections } from '../sections/index.ts';
 import type { Measure } from '../types.ts';
 
@@ -12,7 +21,7 @@ const notMeasured = '–';
 const measures = new Map(sections.flatMap((section) => Object.entries(section.measures)));
 
 /** The ratios of a table: Skein's against those of these that are shown. */
-const divisors = ['dockerd', 'dockerd-28', 'bare', 'bare-stateful', 'skein-0.2.0', 'skein-variant'] as const;
+const divisors = ['dockerd', 'bare', 'bare-stateful', 'skein-0.2.0', 'skein-variant'] as const;
 
 /** One row for each measure that has values. */
 export function resultTable(run: Run, format: Format): string {
@@ -29,8 +38,6 @@ export function measureTable(run: Run, format: Format, ids: readonly string[], w
   const results = run.sections;
   const shown = wanted.filter((contestant) => ids.some((id) => medianOf(results, id, contestant) !== undefined));
   const others = divisors.filter((other) => shown.includes(other));
-  const titleOf = (contestant: Contestant): string =>
-    contestant === 'skein-variant' ? `Skein ${run.variant}` : contestants[contestant];
   const rows = ids.map((measure) => {
     const found = measures.get(measure);
     if (found === undefined) throw new Error(`no section has the measure ${measure}`);
@@ -43,9 +50,21 @@ export function measureTable(run: Run, format: Format, ids: readonly string[], w
   });
   return layOut(
     format,
-    ['', 'unit', ...shown.map(titleOf), ...others.map((other) => `Skein ÷ ${titleOf(other)}`)],
+    [
+      '',
+      'unit',
+      ...shown.map((each) => titleOf(run, each)),
+      ...others.map((other) => `Skein ÷ ${titleOf(run, other)}`),
+    ],
     rows,
   );
+}
+
+/** The version comes from the run, so a page cannot show figures under the name of another one. */
+export function titleOf({ variant, machine }: Run, contestant: Contestant): string {
+  if (contestant === 'skein-variant') return `Skein ${variant}`;
+  if (contestant === 'dockerd') return `${contestants.dockerd} ${dockerdRelease(machine)}`;
+  return contestants[contestant];
 }
 
 /** The arrow shows which direction is better. */

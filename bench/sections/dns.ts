@@ -43,7 +43,7 @@ export const dns: Section = {
   async run(bench) {
     await using made = new AsyncDisposableStack();
     const clients: { swarm: Swarm; member: Member; members: Member[] }[] = [];
-    for (const engine of [...bench.stage.engines, 'dockerd-28'] as const) {
+    for (const engine of bench.stage.engines) {
       await bench.attempt(`the containers of ${engine}`, async () => {
         const swarm = await bench.stage.swarm(engine);
         await swarm.createNetwork(network);

@@ -76,9 +76,8 @@ export const everyday: Section = {
   async run(bench) {
     await using made = new AsyncDisposableStack();
     const folder = made.use(mkdtempDisposableSync(join(tmpdir(), 'skein-everyday-'))).path;
-    made.defer(() => bench.stage.release('dockerd-28'));
     const swarms: Swarm[] = [];
-    for (const engine of [...bench.stage.engines, 'dockerd-28'] as const) swarms.push(await bench.stage.swarm(engine));
+    for (const engine of bench.stage.engines) swarms.push(await bench.stage.swarm(engine));
     for (const swarm of swarms) await startRegistry(swarm, folder, made);
     await makeInputs(await bench.stage.swarm('dockerd'), folder);
     for (const swarm of swarms) {

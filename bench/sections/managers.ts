@@ -39,7 +39,7 @@ export const managers: Section = {
     await bench.stage.clear();
     await using made = new AsyncDisposableStack();
     const groups: Group[] = [];
-    for (const contestant of [...bench.stage.engines, 'dockerd-28'] as const) {
+    for (const contestant of bench.stage.engines) {
       for (const count of [group, 1]) {
         await bench.attempt(`${count} of 3 hosts of ${contestant} as managers`, async () => {
           const lab = `${contestant}-${count}`;

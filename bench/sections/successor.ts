@@ -9,6 +9,8 @@ const [network, service] = ['bench-successor', 'app'];
 const imageBytes = 300e6;
 /** 50 Mbit/s. */
 const registryBytesPerSecond = 6.25e6;
+/** Each takes a minute to pull, and the pauses differ by a few percent. */
+const largeImages = 2;
 const pullTimeoutMs = 300_000;
 
 const events = {
@@ -21,7 +23,7 @@ const events = {
 export const successor: Section = {
   name: 'successor',
   title: 'one replica whose successor needs an image',
-  budgetSeconds: 720,
+  budgetSeconds: 600,
   measures: Object.fromEntries(
     Object.entries(events).map(([event, title]) => [
       `successor.${event}`,
@@ -66,8 +68,9 @@ async function measure(bench: Bench, swarm: Swarm, registry: CountedRegistry): P
     return old.member.host;
   };
 
-  for (const round of bench.rounds(3)) {
-    await pause('force', () => swarm.forceUpdate(service));
+  // These come first: with a large image, they would include a pull whenever the task changes its worker.
+  for (const _round of bench.rounds()) await pause('force', () => swarm.forceUpdate(service));
+  for (const round of bench.rounds(largeImages)) {
     const { name } = await registry.add(`large${round}`, [imageBytes]);
     await pause('image', () => swarm.forceUpdate(service, name));
     // With dockerd, the task would never start while the registry is off.

@@ -1,8 +1,8 @@
 /** The program behind each contestant that is an engine. */
 import { skeinBinary } from '../../e2e/support/cluster.ts';
-import type { DockerdVersion } from '../../e2e/support/dockerd.ts';
 import type { Engine } from '../../e2e/support/engines.ts';
 import type { Contestant } from '../contestants.ts';
+import { enginePath } from './versions.ts';
 
 export type EngineContestant = Exclude<Contestant, 'bare' | 'bare-stateful' | 'skein-0.2.0'>;
 
@@ -16,7 +16,6 @@ export interface Variant {
 
 export interface Program {
   readonly engine: Engine;
-  readonly dockerd?: DockerdVersion;
   /** The command `skein` of the lab. */
   readonly skein: readonly string[];
 }
@@ -25,8 +24,6 @@ export function programOf(contestant: EngineContestant, variant: Variant): Progr
   switch (contestant) {
     case 'dockerd':
       return { engine: 'dockerd', skein: [skeinBinary] };
-    case 'dockerd-28':
-      return { engine: 'dockerd', dockerd: '28', skein: [skeinBinary] };
     case 'skein':
       return skeind(skeinBinary);
     case 'skein-uncached':
@@ -39,5 +36,5 @@ export function programOf(contestant: EngineContestant, variant: Variant): Progr
 /** The lab adds further flags after `daemon`. */
 function skeind(command: string, flags = ''): Program {
   const withFlags = ['sh', '-c', `command="$1"; shift; exec "$0" "$command" ${flags} "$@"`, command];
-  return { engine: 'skeind', skein: flags === '' ? [command] : withFlags };
+  return { engine: 'skeind', skein: ['env', `PATH=${enginePath}`, ...(flags === '' ? [command] : withFlags)] };
 }

@@ -40,7 +40,7 @@ export class Stage implements AsyncDisposable {
   }
 
   get httpEngines(): readonly EngineContestant[] {
-    return [...(this.#variant.isChosen ? this.trafficEngines : this.engines), 'skein-uncached', 'dockerd-28'];
+    return [...(this.#variant.isChosen ? this.trafficEngines : this.engines), 'skein-uncached'];
   }
 
   program(contestant: EngineContestant): Program {

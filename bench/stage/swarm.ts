@@ -9,9 +9,10 @@ import type { Place } from '../probe.ts';
 import type { Program } from './engines.ts';
 import { labName } from './lab-name.ts';
 import { defaultSegment, limitSegments } from './links.ts';
+import { baseline, checkVersions } from './versions.ts';
 
 const managerAddress = '172.31.1.5';
-const api = '/v1.41';
+const api = '/v1.44';
 const defaultImage = 'ubuntu:latest';
 /** A shell that ends on the stop signal. As process 1, `sleep` alone would ignore it. */
 const sleeper = ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'];
@@ -84,7 +85,7 @@ export class Swarm implements AsyncDisposable {
     this.contestant = options.contestant;
     this.engine = options.engine;
     this.cluster = cluster;
-    this.engines = new Engines(cluster, Array<Engine>(options.nodes).fill(options.engine), options.dockerd);
+    this.engines = new Engines(cluster, Array<Engine>(options.nodes).fill(options.engine), baseline);
   }
 
   get hosts(): readonly string[] {
@@ -287,6 +288,7 @@ export class Swarm implements AsyncDisposable {
   async #assemble(managers: number): Promise<void> {
     limitSegments(this.cluster, defaultSegment);
     await inBatches(this.hosts, (host) => this.engines.start(host));
+    await checkVersions(this.engines, 'node1');
     await this.cluster.importUbuntu(this.hosts, (host) => this.engines.docker(host, []));
     const listen = { ListenAddr: '0.0.0.0:2377' };
     await this.call('node1', 'POST', '/swarm/init', { ...listen, AdvertiseAddr: managerAddress });
