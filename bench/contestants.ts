@@ -2,6 +2,7 @@
 export const contestants = {
   skein: 'Skein',
   dockerd: 'dockerd',
+  nomad: 'Nomad',
   bare: 'bare host',
   'skein-variant': 'Skein with flags',
   'skein-uncached': 'Skein without the flow cache',

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { availableParallelism, cpus, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Contestant } from './contestants.ts';
-import { engineVersions } from './stage/versions.ts';
+import { engineVersions, nomadVersion } from './stage/versions.ts';
 
 export interface Origin {
   readonly date: string;
@@ -38,6 +38,7 @@ export interface Machine {
   /** Skein's. */
   readonly containerd: string;
   readonly runc?: string;
+  readonly nomad?: string;
   readonly node: string;
   /** Load average of the minute before. The benchmark needs an idle machine. */
   readonly loadBefore: number;
@@ -82,6 +83,7 @@ export function describeMachine(): Machine {
     memoryGb: Math.round(totalmem() / 2 ** 30),
     kernel: release(),
     ...engineVersions(),
+    ...nomadVersion(),
     node: process.version,
     loadBefore: Number(readFileSync('/proc/loadavg', 'utf8').split(' ')[0]),
   };

@@ -13,6 +13,7 @@ esac
 case "$purpose" in
   --long) conda_packages="caddy=2 traefik=3 actionlint=1 docker-compose=5 tofu=1 rclone=1" ;;
   --full) conda_packages="caddy=2" ;;
+  --bench) conda_packages="nomad=1" ;;
   *) conda_packages="" ;;
 esac
 from_conda=""

@@ -6,6 +6,7 @@ import { sections } from '../sections/index.ts';
 import { ordinary } from '../sections/ordinary.ts';
 import { pulls } from '../sections/pulls.ts';
 import { successor } from '../sections/successor.ts';
+import { nomadTable } from './nomad.ts';
 import { layOut, measureTable, ratioText, resultTable } from './tables.ts';
 
 const published: readonly Contestant[] = ['skein', 'dockerd', 'bare'];
@@ -86,6 +87,8 @@ export function figures(run: Run, picture: string): string {
     ...(pulls.name in run.sections
       ? ['## One image on five nodes', measureTable(run, 'markdown', Object.keys(pulls.measures), published)]
       : []),
+    '## Beside Nomad',
+    nomadTable(run),
     '## Everyday commands',
     measureTable(run, 'markdown', Object.keys(everyday.measures), published),
     '## Beside a host with a stateful firewall',
@@ -120,11 +123,15 @@ const amendments = (run: Run): (readonly [section: string, Origin])[] =>
   Object.entries(run.sections).flatMap(([name, { origin: own }]) => (own ? [[name, own] as const] : []));
 
 function conditions({ date, machine }: Origin): string {
-  const { cpu, cores, memoryGb, kernel, containerd, runc, node, loadBefore } = machine;
-  const programs = [`Skein with Node ${node} and containerd ${containerd}`, ...(runc ? [`runc ${runc}`] : [])];
+  const { cpu, cores, memoryGb, kernel, containerd, runc, nomad, node, loadBefore } = machine;
+  const programs = [
+    `Skein with Node ${node} and containerd ${containerd}`,
+    runc && `runc ${runc}`,
+    nomad && `Nomad ${nomad}`,
+  ];
   return (
     `on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
-    `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; ${programs.join('; ')}.`
+    `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; ${programs.filter(Boolean).join('; ')}.`
   );
 }
 

@@ -4,6 +4,7 @@ import { quantile } from '../results.ts';
 import { type Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 import { GossipMeter } from './gossip-meter.ts';
+import { killHosts, startNomad } from './nomad.ts';
 import { changeRules, ruleMeasures } from './policy.ts';
 
 const network = 'bench-cluster';
@@ -47,6 +48,12 @@ export const cluster: Section = {
         await new ClusterRun(bench, swarm).run();
       });
     }
+    await using made = new AsyncDisposableStack();
+    const nomad = await startNomad(bench, made, bench.options.nodes);
+    if (nomad === undefined) return;
+    await bench.attempt('dead hosts of Nomad', async () => {
+      for await (const seconds of killHosts(nomad, deaths)) bench.record('cluster.replaced', 'nomad', seconds);
+    });
   },
 };
 

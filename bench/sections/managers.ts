@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuSeconds, engineMemory } from '../stage/processes.ts';
 import { Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
+import { startNomad } from './nomad.ts';
 import { timed } from './start.ts';
 
 const group = 3;
@@ -48,8 +49,7 @@ export const managers: Section = {
         });
       }
     }
-    await sleep(restMs);
-    for (const _round of bench.rounds(idleWindows)) await bench.attempt('rest', () => measureIdle(bench, groups));
+    await rest(bench, groups);
     for (const round of bench.rounds()) {
       for (const each of groups)
         await bench.attempt(`a task of ${each.swarm.contestant}`, () => measureStart(bench, each, round));
@@ -66,6 +66,19 @@ export const managers: Section = {
 interface Group {
   readonly count: number;
   readonly swarm: Swarm;
+}
+
+/** Nomad's hosts rest beside the swarms, and end before the swarms' work is timed. */
+async function rest(bench: Bench, groups: readonly Group[]): Promise<void> {
+  await using made = new AsyncDisposableStack();
+  const nomad = await startNomad(bench, made, group);
+  await sleep(restMs);
+  for (const _round of bench.rounds(idleWindows)) {
+    await bench.attempt('rest', async () => {
+      await measureIdle(bench, groups);
+      if (nomad) bench.record('memory.idle', 'nomad', engineMemory(nomad.namespace('node2')).resident);
+    });
+  }
 }
 
 /** All swarms rest during the same seconds. */

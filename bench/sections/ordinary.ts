@@ -6,6 +6,7 @@ import { median } from '../results.ts';
 import { afterMs, call, longestPauseMs, server, startSeconds } from '../stage/clients.ts';
 import { type Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
+import { startNomad, updateService } from './nomad.ts';
 
 const network = 'bench-ordinary';
 const firstPort = 8080;
@@ -23,7 +24,7 @@ const row = (id: string, title: string, unit: string): [string, Measure] => [
 export const ordinary: Section = {
   name: 'ordinary',
   title: 'one replica without a health check, in an update, a crash and the loss of its host',
-  budgetSeconds: 220,
+  budgetSeconds: 400,
   measures: Object.fromEntries([
     ...Object.entries(events).flatMap(([event, title]) =>
       Object.entries(ways).flatMap(([way, how]) => [
@@ -46,6 +47,13 @@ export const ordinary: Section = {
         await (await Scene.prepare(bench, swarm)).run();
       });
     }
+    await using made = new AsyncDisposableStack();
+    const nomad = await startNomad(bench, made, 3);
+    if (nomad === undefined) return;
+    await bench.attempt('update of Nomad', async () => {
+      for await (const seconds of updateService(nomad, bench.rounds()))
+        bench.record('ordinary.update.port.pause', 'nomad', seconds);
+    });
   },
 };
 

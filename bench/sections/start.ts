@@ -8,9 +8,12 @@ import { CallCounter } from '../stage/calls.ts';
 import { cpuSeconds } from '../stage/processes.ts';
 import type { Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
+import { startNomad, startTasks } from './nomad.ts';
 
 const network = 'bench-start';
 const tasks = 50;
+/** Nomad has no overlay network. */
+const bridged = `start.${tasks}.bridge.running`;
 const states = ['running', 'removed'] as const;
 type State = (typeof states)[number];
 
@@ -26,8 +29,12 @@ const work = {
 export const start: Section = {
   name: 'start',
   title: 'services from creation to running, and from removal to nothing',
-  budgetSeconds: 110,
-  measures: { ...timeMeasures(), ...workMeasures() },
+  budgetSeconds: 300,
+  measures: {
+    ...timeMeasures(),
+    [bridged]: { title: `${tasks} tasks running, dockerd’s bridge`, unit: 's', better: 'lower' },
+    ...workMeasures(),
+  },
   async run(bench) {
     const swarms: Swarm[] = [];
     for (const engine of bench.stage.engines) {
@@ -37,8 +44,14 @@ export const start: Section = {
         swarms.push(swarm);
       });
     }
+    await using made = new AsyncDisposableStack();
+    const nomad = await startNomad(bench, made, 2);
     for (const round of bench.rounds()) {
       for (const swarm of swarms) await startAndRemove(bench, swarm, true, round);
+      if (nomad === undefined) continue;
+      await bench.attempt(`${tasks} tasks of Nomad`, async () =>
+        bench.record(bridged, 'nomad', await startTasks(nomad, `many-${round}`, tasks)),
+      );
     }
     for (const swarm of swarms.filter(({ engine }) => engine === 'skeind'))
       await startAndRemove(bench, swarm, false, 1);

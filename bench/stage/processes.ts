@@ -2,11 +2,11 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** Names of the engines' processes. Shims begin with `containerd-shim`. */
-const engineNames = /^(node|MainThread|skeind|skein-names|dockerd|containerd)$/;
+const engineNames = /^(node|MainThread|skeind|skein-names|dockerd|containerd|nomad)$/;
 
 /** Memory of the engine on one host, in MB. */
 export interface EngineMemory {
-  /** RSS of daemon, name server and containerd, as in `ps`. */
+  /** RSS of daemon, name server, containerd and Nomad's agent, as in `ps`. */
   readonly resident: number;
   /** PSS of daemon, containerd, shims and other helpers. Shared pages count once. */
   readonly proportional: number;

@@ -15,10 +15,10 @@ const managerAddress = '172.31.1.5';
 const api = '/v1.44';
 const defaultImage = 'ubuntu:latest';
 /** A shell that ends on the stop signal. As process 1, `sleep` alone would ignore it. */
-const sleeper = ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'];
+export const sleeper = ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'];
 /** Number of engines that start or join at a time. */
 const batch = 4;
-const readyTimeoutMs = 120_000;
+export const readyTimeoutMs = 120_000;
 /** From a container's start until its daemon has ended its warm-up. */
 const warmUpMs = defaultWaitMs + 2000;
 
@@ -310,13 +310,13 @@ export class Swarm implements AsyncDisposable {
 }
 
 /** Interval of repeated checks, and so the accuracy of measured times. */
-const pollMs = 20;
+export const pollMs = 20;
 
 const serviceFilter = (service: string): string =>
   encodeURIComponent(JSON.stringify({ label: [`com.docker.swarm.service.name=${service}`] }));
 
 /** Runs a few at a time. On one machine's CPUs, more would only wait for each other. */
-async function inBatches(hosts: readonly string[], action: (host: string) => Promise<unknown>): Promise<void> {
+export async function inBatches(hosts: readonly string[], action: (host: string) => Promise<unknown>): Promise<void> {
   for (let first = 0; first < hosts.length; first += batch) {
     await Promise.all(hosts.slice(first, first + batch).map(action));
   }

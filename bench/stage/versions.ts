@@ -1,8 +1,10 @@
-/** The dockerd, containerd and runc that the contestants use. */
+/** The versions of the programs that the contestants use. */
 import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { callApi } from '../../e2e/support/api.ts';
 import { type DockerdVersion, unpackedUnstable } from '../../e2e/support/dockerd.ts';
 import type { Engines } from '../../e2e/support/engines.ts';
+import { nomadProgram } from './nomad/agent.ts';
 
 /** Selects the dockerd of Debian unstable, the newest that the setup can install. */
 export const baseline: DockerdVersion = '28';
@@ -10,9 +12,10 @@ export const baseline: DockerdVersion = '28';
 export const enginePath = `${unpackedUnstable}/bin:${process.env.PATH}`;
 
 /** @returns the first word of `PROGRAM --version` that is a version number. */
-export function versionOf(program: string): string {
+function versionOf(program: string): string {
   const options = { encoding: 'utf8', env: { PATH: enginePath }, timeout: 60_000 } as const;
-  const text = execFileSync(program, ['--version'], options);
+  // Nomad must never run in the machine's own network.
+  const text = execFileSync('unshare', ['--net', program, '--version'], options);
   const [, version] = / v?(\d+\.\d+\.\d+)/.exec(text) ?? [];
   if (version === undefined) throw new Error(`${program} --version prints no version: ${text}`);
   return version;
@@ -23,6 +26,9 @@ export const engineVersions = (): Record<'dockerd' | 'containerd' | 'runc', stri
   containerd: versionOf('containerd'),
   runc: versionOf('runc'),
 });
+
+export const nomadVersion = (): { nomad?: string } =>
+  existsSync(nomadProgram) ? { nomad: versionOf(nomadProgram) } : {};
 
 /** @throws Error if a running engine reports other versions than those that the results name. */
 export async function checkVersions(engines: Engines, host: string): Promise<void> {
