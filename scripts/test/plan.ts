@@ -43,7 +43,7 @@ function belongsTo(tier: Tier | undefined, file: string): boolean {
 
 /** @param parts selects the files whose path contains one of these. Empty selects all. */
 const testFiles = (root: string, parts: readonly string[]): string[] =>
-  globSync('{packages/*/src,scripts,e2e}/**/*.{test,long}.ts', { cwd: root })
+  globSync('{packages/*/src,scripts,e2e,bench}/**/*.{test,long}.ts', { cwd: root })
     .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
     .sort();
 
