@@ -77,7 +77,7 @@ const withEtcd = `
 if ! command -v etcd; then
   mkdir -p ${posix.dirname(etcdPreset)}
   echo 'disable etcd.service' >${etcdPreset}
-  trap 'rm ${etcdPreset}; ! command -v etcd || systemctl disable --quiet --now etcd.service || exit 1' EXIT
+  trap 'rm ${etcdPreset}; ! command -v etcd >/dev/null || systemctl disable --quiet --now etcd.service || exit 1' EXIT
   set -- "$@" etcd-server
 fi`;
 
