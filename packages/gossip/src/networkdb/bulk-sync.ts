@@ -1,4 +1,4 @@
-import { getOrCreate, Limiter, shuffle, type Timer } from '../runtime/index.ts';
+import { Limiter, shuffle, type Timer } from '../runtime/index.ts';
 import type { Address } from '../wire/index.ts';
 import type { ClusterLink } from './cluster-link.ts';
 import type { BulkSync } from './codec.ts';
@@ -83,7 +83,7 @@ export class BulkSyncer {
     if (networkIds.length === 0 || this.#closed) return Promise.resolve(false);
     const { clock, config } = this.#context;
     return new Promise((resolve) => {
-      const waiting = getOrCreate(this.#waiting, peer.name, () => new Set<Settle>());
+      const waiting = this.#waiting.getOrInsertComputed(peer.name, () => new Set<Settle>());
       const settle = (answered: boolean): void => {
         clock.clearTimeout(timer);
         waiting.delete(settle);

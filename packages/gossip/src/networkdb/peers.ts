@@ -1,4 +1,4 @@
-import { type Clock, type Counters, dateOf, getOrCreate } from '../runtime/index.ts';
+import { type Clock, type Counters, dateOf } from '../runtime/index.ts';
 import { type Address, formatAddress } from '../wire/index.ts';
 import { MAX_NETWORK_ID, type NetworkEntry, type NetworkEvent, type NodeEvent } from './codec.ts';
 import type { NetworkDBConfig } from './config.ts';
@@ -285,7 +285,7 @@ export class PeerTable {
   }
 
   #link(peer: Peer, networkId: string): void {
-    getOrCreate(this.#byNetwork, networkId, () => new Set<Peer>()).add(peer);
+    this.#byNetwork.getOrInsertComputed(networkId, () => new Set<Peer>()).add(peer);
     this.#activeOn.delete(networkId);
   }
 

@@ -1,4 +1,3 @@
-import { getOrCreate } from '../runtime/index.ts';
 import type { NetworkDBConfig } from './config.ts';
 import type { DeleteReason, TableChange } from './watch.ts';
 
@@ -108,7 +107,7 @@ export class TableStore {
     const owners = new Map<string, { bytes: number; keys: string[] }>();
     for (const { owner, deleted, table, key, value } of this.rows(networkId)) {
       if (owner === this.#options.self && !deleted) continue;
-      const usage = getOrCreate(owners, owner, () => ({ bytes: 0, keys: [] }));
+      const usage = owners.getOrInsertComputed(owner, () => ({ bytes: 0, keys: [] }));
       usage.bytes += sizeOf(table, key, value);
       usage.keys.push(`${table} ${key}`);
     }
@@ -125,14 +124,14 @@ export class TableStore {
   }
 
   #account(networkId: string, entries: number, bytes: number): void {
-    const usage = getOrCreate(this.#usage, networkId, () => ({ entries: 0, bytes: 0 }));
+    const usage = this.#usage.getOrInsertComputed(networkId, () => ({ entries: 0, bytes: 0 }));
     usage.entries += entries;
     usage.bytes += bytes;
   }
 
   set(networkId: string, table: string, key: string, entry: Entry, reason: DeleteReason = 'deleted'): void {
-    const tables = getOrCreate(this.#networks, networkId, (): Tables => new Map());
-    const entries = getOrCreate(tables, table, () => new Map<string, Entry>());
+    const tables = this.#networks.getOrInsertComputed(networkId, (): Tables => new Map());
+    const entries = tables.getOrInsertComputed(table, () => new Map<string, Entry>());
     const before = entries.get(key);
     const isUntold =
       entry.deleted && before !== undefined && mayBeKept(before) && !this.#options.isReachable(entry.owner);

@@ -1,6 +1,5 @@
 /** The environment of the protocols: time, randomness, logging, counters. */
 export * from './clock.ts';
-export * from './collections.ts';
 export * from './counters.ts';
 export * from './limiter.ts';
 export * from './logger.ts';

@@ -67,8 +67,7 @@ export class FakeStore {
   }
 
   table(name: Table): Map<string, Stored> {
-    const table = this.tables.get(name) ?? new Map<string, Stored>();
-    this.tables.set(name, table);
+    const table = this.tables.getOrInsertComputed(name, () => new Map<string, Stored>());
     return table;
   }
 

@@ -51,8 +51,7 @@ export class KeyedQueue {
   readonly #queues = new Map<string, SerialQueue>();
 
   run<T>(key: string, action: () => Promise<T>): Promise<T> {
-    const queue = this.#queues.get(key) ?? new SerialQueue(key);
-    this.#queues.set(key, queue);
+    const queue = this.#queues.getOrInsertComputed(key, () => new SerialQueue(key));
     const result = queue.run(action);
     void queue.settled().then(() => {
       if (this.#queues.get(key)?.isEmpty) this.#queues.delete(key);

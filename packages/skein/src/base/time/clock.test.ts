@@ -21,10 +21,6 @@ test('a timeout that is only polled survives a garbage collection', async () => 
   assert.ok(await isAbortedAfterCollection(withTimeout));
 });
 
-test("the project's Node keeps the abort of any combined signal", async () => {
-  assert.ok(await isAbortedAfterCollection((signal, ms) => AbortSignal.any([signal, AbortSignal.timeout(ms)])));
-});
-
 test('a timeout may have a fraction of a millisecond', async () => {
   const signal = withTimeout(new AbortController().signal, 1.5);
   await sleep(10);

@@ -55,14 +55,8 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Prom
   });
 }
 
-/** Node 24.21 collects a timeout that only a combined signal refers to, and then loses its abort. */
-const timeouts = new WeakMap<AbortSignal, AbortSignal>();
-
 /** @returns a signal that aborts with `signal`, or after `milliseconds`. It may be polled. */
 export function withTimeout(signal: AbortSignal, milliseconds: number): AbortSignal {
   // Node refuses a fraction, which a measured time has.
-  const timeout = AbortSignal.timeout(Math.ceil(milliseconds));
-  const combined = AbortSignal.any([signal, timeout]);
-  timeouts.set(combined, timeout);
-  return combined;
+  return AbortSignal.any([signal, AbortSignal.timeout(Math.ceil(milliseconds))]);
 }

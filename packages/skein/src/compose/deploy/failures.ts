@@ -149,8 +149,7 @@ export class Failures {
       this.#latest.set(service.ID, task);
       await this.#show(task);
       const slot = `${service.ID} ${slotOf(service, task)}`;
-      const failing = this.#slots.get(slot) ?? new FailingSlot();
-      this.#slots.set(slot, failing);
+      const failing = this.#slots.getOrInsertComputed(slot, () => new FailingSlot());
       if (failing.fail(performance.now(), this.#patienceMs)) problem = `its tasks keep failing: ${errorOf(task)}`;
     }
     const latest = failed.find(({ ID }) => ID === this.#latest.get(service.ID)?.ID);

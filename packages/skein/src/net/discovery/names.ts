@@ -154,8 +154,7 @@ export class NameTable {
       this.delete(networkId, endpointId);
       return;
     }
-    const network = this.#networks.get(networkId) ?? new NetworkNames();
-    this.#networks.set(networkId, network);
+    const network = this.#networks.getOrInsertComputed(networkId, () => new NetworkNames());
     network.set(endpointId, record);
   }
 

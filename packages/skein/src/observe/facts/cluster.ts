@@ -34,8 +34,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
     const tasks = all.filter(isUsed);
     const held = new Map<string, Map<string, string[]>>();
     const hold = (networkId: string, cidr: string, holder: string): void => {
-      const addresses = held.get(networkId) ?? new Map<string, string[]>();
-      held.set(networkId, addresses);
+      const addresses = held.getOrInsertComputed(networkId, () => new Map<string, string[]>());
       const address = plainAddress(cidr);
       if (address.includes('.')) addresses.set(address, [...(addresses.get(address) ?? []), holder]);
     };

@@ -31,8 +31,7 @@ export function flowsBy(
     const ends = way.toServer ? ([way.source, way.destination] as const) : ([way.destination, way.source] as const);
     const [client = '', server = ''] = namesOf(...ends).map((name, index) => name || ends[index]?.address);
     const key = `${client}\n${server}`;
-    const sum = groups.get(key) ?? new Sum(client, server);
-    groups.set(key, sum);
+    const sum = groups.getOrInsertComputed(key, () => new Sum(client, server));
     sum.add(each);
   }
   return [...groups.values()].map((sum) => sum.flow());

@@ -27,8 +27,7 @@ export class Restarter implements Disposable {
     const { runtime, register, logger } = this.#parts;
     const id = record.containerId;
     await runtime.setRestarting(id, true, count);
-    const backoff = this.#backoffs.get(id) ?? new RestartBackoff();
-    this.#backoffs.set(id, backoff);
+    const backoff = this.#backoffs.getOrInsertComputed(id, () => new RestartBackoff());
     backoff.schedule(ranMs, () => {
       register
         .inOrder(id, () => this.#restart(record, count + 1))

@@ -23,8 +23,7 @@ export class CallerMap {
 
   /** @throws SystemError E2BIG if the map is full. */
   reconcile(namespace: bigint, callers: Callers): void {
-    const written = this.#written.get(namespace) ?? new Map<string, string>();
-    this.#written.set(namespace, written);
+    const written = this.#written.getOrInsertComputed(namespace, () => new Map<string, string>());
     for (const address of written.keys()) {
       if (callers.has(address)) continue;
       this.#map.delete(serviceKey(namespace, address));

@@ -452,8 +452,7 @@ function servicesOf(
   const starting = new Map<ServiceKey, Set<string>>();
   for (const { record, lostUntil, wasKnown } of network.entries.values()) {
     for (const key of keysOf(record)) {
-      const known = present.get(key) ?? new Set();
-      present.set(key, known);
+      const known = present.getOrInsertComputed(key, () => new Set());
       if (record.isDisabled || (record.warmsUp && lostUntil === undefined)) continue;
       const isReachable = lostUntil === undefined && reachable.has(record.address);
       if (record.isStarting) {

@@ -33,8 +33,7 @@ export class Waits {
     this.#listings = new Map();
     for (const service of services) {
       for (const { id, isIngress, virtualIps, ports } of service.networks) {
-        const own = this.#listings.get(id) ?? new Map<ServiceKey, Listing>();
-        this.#listings.set(id, own);
+        const own = this.#listings.getOrInsertComputed(id, () => new Map<ServiceKey, Listing>());
         if (!isIngress) for (const address of virtualIps) own.set(address, { service });
         for (const { publishedPort, scope } of ports)
           own.set(portKey('tcp', publishedPort), {

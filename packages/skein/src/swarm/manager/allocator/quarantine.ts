@@ -85,8 +85,7 @@ export class Quarantine implements Disposable {
   }
 
   #free({ space, value }: AllocatedValue, at: number): void {
-    const freed = this.#freed.get(space) ?? new Map<string, number>();
-    this.#freed.set(space, freed);
+    const freed = this.#freed.getOrInsertComputed(space, () => new Map<string, number>());
     // Inserted last, to keep the order by time.
     freed.delete(value);
     freed.set(value, at);

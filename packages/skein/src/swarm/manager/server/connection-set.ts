@@ -30,8 +30,7 @@ export class ConnectionSet {
 
   /** @returns a function that removes the connection. `close` is not called after that. */
   add(party: string, close: Close): () => void {
-    const connections = this.#parties.get(party) ?? [];
-    this.#parties.set(party, connections);
+    const connections = this.#parties.getOrInsertComputed(party, () => []);
     connections.push(close);
     this.#size++;
     if (connections.length > this.#limits.perParty) this.#closeOne(party, connections);
