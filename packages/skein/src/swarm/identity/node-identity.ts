@@ -297,7 +297,9 @@ export class NodeIdentity implements Disposable {
     } catch (error) {
       if (this.#closing.signal.aborted) return;
       logger.error({ error: errorText(error) }, 'node certificate renewal failed');
-      this.#schedule(this.#backoff.next());
+      const pauseMs = this.#backoff.next();
+      // The leader does not repeat a request until the node has answered it.
+      this.#schedule(this.#isRequested ? forcedRenewalPauseMs : pauseMs);
     } finally {
       clock.clearTimeout(timer);
     }
