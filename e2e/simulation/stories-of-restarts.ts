@@ -129,6 +129,8 @@ export const storiesOfRestarts: Record<string, Plan> = {
         await sleep(100);
         world.check("a node with a session is in its manager's gossip", !hasPeer() && 'node1 does not know node2');
       }
+      const restored = world.history.lines.find(({ text }) => text.includes('after the restore'));
+      world.check('a restart is no restore', restored?.text);
     },
   },
 

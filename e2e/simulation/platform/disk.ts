@@ -48,7 +48,16 @@ export class Disk {
   freeze(): void {
     const former = this.directory;
     this.directory = join(this.#root, String(++this.#copies));
-    as(undefined, () => fs.cpSync(former, this.directory, { recursive: true, preserveTimestamps: true }));
+    as(undefined, () => {
+      fs.cpSync(former, this.directory, { recursive: true, preserveTimestamps: true });
+      // A manager takes a directory whose time is before its birth for a restored backup.
+      for (const entry of fs.readdirSync(this.directory, { recursive: true, withFileTypes: true })) {
+        if (!entry.isDirectory()) continue;
+        const path = join(entry.parentPath, entry.name);
+        const seconds = (fs.statSync(path).ctimeMs + 1) / 1_000;
+        fs.utimesSync(path, seconds, seconds);
+      }
+    });
     this.#scheduler.after(0, () => fs.rmSync(former, { recursive: true }));
   }
 
