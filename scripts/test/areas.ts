@@ -177,7 +177,8 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   installation: {
     sources: [...words('packaging/ package.json LICENSE scripts/prepare.sh'), ...skein('cli/commands/cluster/')],
-    tests: words(`core/laptop dockerd/beside-dockerd upgrade/bigger-disk upgrade/neighbours upgrade/package
+    tests:
+      words(`core/laptop dockerd/beside-dockerd quick/signed-packages upgrade/bigger-disk upgrade/neighbours upgrade/package
       vm/cluster vm/debian vm/migration vm/power- vm/systems vm/tutorial`),
   },
   // Only scripts name these files.
