@@ -1,8 +1,8 @@
 #!/bin/sh
 # Installs the command skein with its own Node, or replaces it. It needs no root, and changes no other file.
-# Usage: sh install.sh [URL | DIRECTORY]   The argument names a copy of the directory that has this script.
-# SKEIN_PREFIX is the place for bin/skein and lib/skein-command: by default ~/.local, and /usr/local for root.
 set -eu
+usage='Usage: sh install.sh [URL | DIRECTORY]   The argument names a copy of the directory that has this script.
+SKEIN_PREFIX is the place for bin/skein and lib/skein-command: by default ~/.local, and /usr/local for root.'
 published='@URL@'
 archives='
 @ARCHIVES@'
@@ -21,13 +21,17 @@ choose() {
   esac
   line=$(echo "$archives" | grep -- "-$system.tar.gz") || fail "this build has no archive for $system"
   sum=${line%% *} name=${line##* }
-  origin=${1:-$published}
-  if [ -z "$origin" ] && [ -f "$0" ] && [ -f "$(dirname "$0")/$name" ]; then origin=$(dirname "$0"); fi
+  origin=$published
+  # A whole copy of the directory works without the internet.
+  if [ -f "$0" ] && [ -f "$(dirname "$0")/$name" ]; then
+    if [ -z "$origin" ] || ls "$(dirname "$0")"/skein_*.deb >/dev/null 2>&1; then origin=$(dirname "$0"); fi
+  fi
+  origin=${1:-$origin}
   case $origin in
     '') fail 'this script was built without an address. Give its directory: curl -fsSL URL/install.sh | sh -s URL' ;;
     https://* | http://localhost[:/]* | http://127.0.0.1[:/]* | 'http://[::1]'[:/]*) origin=${origin%/} ;;
     *://*) fail "cannot install from $origin: use https://, because the servers' package will come from there" ;;
-    *) [ -d "$origin" ] || fail "$origin is no directory. Usage: sh install.sh [URL | DIRECTORY]"
+    *) [ -d "$origin" ] || fail "$origin is no directory. $usage"
       origin=$(CDPATH='' cd -- "$origin" && pwd) ;;
   esac
 }
@@ -41,10 +45,15 @@ fetch() {
 }
 
 main() {
+  case ${1:-} in -h | --help) echo "$usage" && return ;; esac
   choose "$@"
-  if [ "$(id -u)" = 0 ]; then prefix=/usr/local; else prefix=$HOME/.local; fi
+  if [ "$(id -u)" = 0 ]; then prefix=/usr/local; else prefix='~/.local'; fi
   prefix=${SKEIN_PREFIX:-$prefix}
-  case $prefix in /*) ;; *) prefix=$PWD/$prefix ;; esac
+  case $prefix in
+    /*) ;;
+    '~' | '~/'*) prefix=${HOME:?set it, or SKEIN_PREFIX}${prefix#?} ;;
+    *) prefix=$PWD/$prefix ;;
+  esac
   home=$prefix/lib/skein-command link=$prefix/bin/skein
   if [ -e "$link" ] && [ "$(readlink "$link")" != "$home/bin/skein" ]; then
     fail "$link is from another installation. Remove that first, such as with: npm uninstall --global skein"

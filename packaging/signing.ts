@@ -38,18 +38,18 @@ export class Signer implements Disposable {
     return this.#gpg(['--export', this.#fingerprint]);
   }
 
-  detachedSignature(text: string): Buffer {
-    return this.#sign('--detach-sign', text);
+  detachedSignature(text: string, hash = 'SHA512'): Buffer {
+    return this.#sign('--detach-sign', text, hash);
   }
 
   /** @returns the text with its signature. */
   clearSigned(text: string): Buffer {
-    return this.#sign('--clearsign', text);
+    return this.#sign('--clearsign', text, 'SHA512');
   }
 
-  #sign(how: string, text: string): Buffer {
+  #sign(how: string, text: string, hash: string): Buffer {
     // With "!", gpg takes no subkey.
-    return this.#gpg([how, '--local-user', `${this.#fingerprint}!`, '--digest-algo', 'SHA512'], text);
+    return this.#gpg([how, '--local-user', `${this.#fingerprint}!`, '--digest-algo', hash], text);
   }
 
   #gpg(words: readonly string[], input = ''): Buffer {

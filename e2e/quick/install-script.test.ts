@@ -12,19 +12,19 @@ after(() => rmSync(folder, { recursive: true }));
 const archive = `skein-1-linux-${process.arch}.tar.gz`;
 
 /** @param command what the stand-in does. @returns the directory. */
-function publish(command: string): string {
+function publish(command: string, url = ''): string {
   const directory = mkdtempSync(join(folder, 'release-'));
   mkdirSync(join(directory, 'skein/bin'), { recursive: true });
   writeFileSync(join(directory, 'skein/bin/skein'), `#!/bin/sh\n${command}\n`, { mode: 0o755 });
   execFileSync('tar', ['--remove-files', '-czf', archive, 'skein'], { cwd: directory });
-  writeIndexes(directory, [archive]);
+  writeIndexes(directory, [archive], url);
   return directory;
 }
 
-function machine() {
+function machine(named = (prefix: string): string => prefix) {
   const prefix = mkdtempSync(join(folder, 'prefix-'));
   const sh = (words: string[], input = ''): string => {
-    const env = { PATH: '/usr/bin:/bin', SKEIN_PREFIX: prefix };
+    const env = { PATH: '/usr/bin:/bin', HOME: folder, SKEIN_PREFIX: named(prefix) };
     const { status, stdout, stderr } = spawnSync('sh', words, { cwd: folder, env, input, encoding: 'utf8' });
     return `${status} ${stdout}${stderr}`;
   };
@@ -73,4 +73,17 @@ test('a script that is cut off after any line installs nothing', () => {
   for (let end = 0; end < lines.length; end++) sh(['-s', directory], lines.slice(0, end).join('\n'));
   assert.deepEqual(readdirSync(prefix), []);
   assert.match(sh(['-s', directory], lines.join('\n')), /^0 Installed one/);
+});
+
+test('a tilde that the shell has not expanded means the home directory', () => {
+  const { install, state } = machine((prefix) => prefix.replace(folder, '~'));
+  install(publish('echo one'));
+  assert.equal(state(), 'skein-command one');
+});
+
+test('a whole copy of a published directory needs no download', () => {
+  const { install } = machine();
+  const directory = publish('echo one', 'http://127.0.0.1:1');
+  writeFileSync(join(directory, 'skein_1_amd64.deb'), '');
+  assert.match(install(directory), /^0 Installed one/);
 });

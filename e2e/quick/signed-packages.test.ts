@@ -2,7 +2,16 @@
 import assert from 'node:assert/strict';
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -64,8 +73,8 @@ async function load(origin: Origin, source?: string, directory = folder): Promis
 
 test("gpg's signatures are accepted, but not for another text or key", async () => {
   await fc.assert(
-    fc.property(fc.string(), (text) => {
-      const signature = signer.detachedSignature(text);
+    fc.property(fc.string(), fc.constantFrom('SHA256', 'SHA384', 'SHA512'), (text, hash) => {
+      const signature = signer.detachedSignature(text, hash);
       assert.ok(isSignedBy(signer.key, Buffer.from(text), signature));
       assert.ok(!isSignedBy(signer.key, Buffer.from(`${text}\n`), signature));
       assert.ok(!isSignedBy(stranger.key, Buffer.from(text), signature));
@@ -95,6 +104,9 @@ for (const kind of ['url', 'directory'] as const)
     const origin = { place: release[kind], key: signer.key };
     assert.match(await load(origin, origin.place), /matches its signed checksum/);
 
+    renameSync(join(release.directory, deb), join(release.directory, 'away'));
+    await assert.rejects(load(origin, origin.place), /installed from there.*--package/s);
+    renameSync(join(release.directory, 'away'), join(release.directory, deb));
     appendFileSync(join(release.directory, deb), '\n');
     await assert.rejects(load(origin, origin.place), /does not match SHA256SUMS\. Nothing was installed/);
     writeIndexes(release.directory, [deb]);

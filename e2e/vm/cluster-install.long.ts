@@ -99,7 +99,7 @@ test('the install script and `cluster create` make a cluster, which takes only s
     await server.run(`mkdir /www; cd /tmp/share; for file in www-*; do mv $file /www/\${file#www-}; done
 busybox httpd -p 127.0.0.1:8000 -h /www >/dev/null 2>&1`);
     const commands = commandsOf('docs/start/installation.md#with-apt', 3).map(withUrl);
-    await server.run(`set -e\nexport DEBIAN_FRONTEND=noninteractive\n${commands.join('\n')}`, commandMs);
+    await server.run(`set -e\numask 027\nexport DEBIAN_FRONTEND=noninteractive\n${commands.join('\n')}`, commandMs);
     assert.match(await server.run('skein info'), /Swarm: inactive/);
   });
 

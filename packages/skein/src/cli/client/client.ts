@@ -255,7 +255,7 @@ function remedyFor({ kind, text }: Host): string {
   if (kind !== 'unix') return 'See "systemctl status skein" there';
   const isServer = ['/var/lib/skein', '/run/skein', '/usr/lib/skein'].some((path) => existsSync(path));
   if (isServer || text !== defaultHost) return 'Start it with: skein daemon';
-  return 'To use a cluster from this machine, run: skein cluster connect ssh://USER@MANAGER';
+  return 'To use a cluster from this machine, run: skein cluster connect ssh://USER@MANAGER\nTo make a new one, see: skein cluster create --help';
 }
 
 /** @returns `?a=b&c=d` or an empty string. Undefined, empty and false values are omitted; lists are repeated. */

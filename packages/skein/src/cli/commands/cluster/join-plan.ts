@@ -67,6 +67,9 @@ export async function planJoin(context: Context, request: JoinRequest): Promise<
   const { hosts, witnesses, existing, packages } = request;
   const newcomers = hosts.filter((host) => !isMember(host));
   refuse(newcomers.flatMap((host) => interfaceObstacles(host, request.link)));
+  // A host that is named twice would find its ports taken by its own check.
+  const byAddresses = Map.groupBy(hosts, ({ facts }) => facts.addresses.join());
+  refuse([...byAddresses.values()].flatMap((same) => nameObstacles(same, [])));
   const { network, busy } = await checkNetwork(context, request, newcomers);
   const { managers, candidates } = chooseManagers(request);
   const lacksManagers = candidates.length >= wantedManagers && managers.length < wantedManagers;

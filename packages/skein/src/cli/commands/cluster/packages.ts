@@ -130,15 +130,17 @@ async function* verifiedPackages(
   isWanted: (name: string) => boolean,
   loader: Loader,
 ): AsyncIterable<Package> {
-  const sums = await contentOf(`${directory}SHA256SUMS`, loader).catch((cause: unknown) => {
-    if (!(cause instanceof CommandError) || !isOrigin(directory, loader.origin)) throw cause;
-    throw new CommandError(`${cause.message}\nThis command was installed from there. ${howToGet}`, 1, { cause });
-  });
+  const get = (file: string): Promise<Buffer> =>
+    contentOf(file, loader).catch((cause: unknown) => {
+      if (!(cause instanceof CommandError) || !isOrigin(directory, loader.origin)) throw cause;
+      throw new CommandError(`${cause.message}\nThis command was installed from there. ${howToGet}`, 1, { cause });
+    });
+  const sums = await get(`${directory}SHA256SUMS`);
   const isSigned = await checkSignature(directory, sums, loader);
   for (const [, sum, name = ''] of sums.toString().matchAll(/^([\da-f]{64}) [ *](\S+)/gm)) {
     if (!isWanted(name)) continue;
     const file = directory + name;
-    const bytes = await contentOf(file, loader);
+    const bytes = await get(file);
     if (hash('sha256', bytes) !== sum)
       throw new CommandError(`${file} does not match SHA256SUMS. Nothing was installed.\n${distrust}`);
     loader.out.write(

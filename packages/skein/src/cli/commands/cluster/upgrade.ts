@@ -72,7 +72,8 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     ...existing.nodes.flatMap((node) => problemOf(node) ?? []),
     ...doctorObstacles(report),
   ];
-  if (!announce(context, { steps, notes: [], obstacles }, isDryRun)) return;
+  const notes = due.length === 0 ? ['all hosts have this version already'] : [];
+  if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
     out.write(`All hosts run Skein ${version} already.\n`);
     return await finish(context, manager, existing);
