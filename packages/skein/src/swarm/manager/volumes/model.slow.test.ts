@@ -17,6 +17,9 @@ const rareSeeds = [
   2178, 2125, 2994, 3748, 4613, 5370, 7968, 8201, 8305, 8430, 9129, 9278, 9729, 9896, 11169, 11675, 13272,
 ];
 
+/** After a restore, a container without a daemon writes between the placement and the start of its successor. */
+const fixedSeeds = [1168030258];
+
 async function play(seed: number, tally: Tally): Promise<void> {
   const [random, ids, { randomBytes }] = [seededRandom(seed), seededRandom(~seed), crypto];
   // IDs decide the order of tasks of the same age.
@@ -41,7 +44,11 @@ test(`${histories} histories keep the rules, and each case of the decisions runs
     [...caseCounts]
       .filter(([question]) => question !== writersQuestion)
       .flatMap(([question, counts]) => [...counts].map(([name, count]) => [`${question} ${name}`, count] as const));
-  for (const seed of [...rareSeeds, ...Array.from({ length: histories }, (_, index) => testSeed() + index)]) {
+  for (const seed of [
+    ...rareSeeds,
+    ...fixedSeeds,
+    ...Array.from({ length: histories }, (_, index) => testSeed() + index),
+  ]) {
     await play(seed, tally);
     for (const [name, count] of cases()) if (count > 0 && !seeds.has(name)) seeds.set(name, seed);
   }

@@ -43,6 +43,8 @@ interface Placement {
   readonly couldStay: boolean;
   /** Another slot had a task on these nodes. */
   readonly taken: readonly string[];
+  /** The last write of its slot to each volume. */
+  readonly owed: readonly Write[];
 }
 
 /** The scheduler keeps a node's answer for three seconds. So it may not know yet that a node or a disk is back. */
@@ -120,7 +122,9 @@ export class Causes {
       ([copy, slot]) => slot !== last.slot && copy.writes.some((each) => this.#all[each - 1]?.slot === last.slot),
     );
     if (writes(task) && wasFellow) return 'takenAlong';
-    const missed = this.#missed.get(last);
+    // A container without a daemon goes on writing after the placement.
+    const earlier = placement.owed.find(({ task: writer, copy }) => writer === last.task && copy === last.copy);
+    const missed = this.#missed.get(last) ?? (earlier && this.#missed.get(earlier));
     return missed === 'followsAtOnce' && policy !== 'follow' ? undefined : missed;
   }
 
@@ -155,6 +159,7 @@ export class Causes {
     return {
       home: homeOf(task),
       writes: this.#all.length,
+      owed,
       couldStay: volumesOf(task).every((name) =>
         owed.some((last) => last.volume === name && this.#isAtHand(last, task)),
       ),
