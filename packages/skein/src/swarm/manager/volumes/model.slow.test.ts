@@ -17,8 +17,12 @@ const rareSeeds = [
   2178, 2125, 2994, 3748, 4613, 5370, 7968, 8201, 8305, 8430, 9129, 9278, 9729, 9896, 11169, 11675, 13272,
 ];
 
-/** After a restore, a container without a daemon writes between the placement and the start of its successor. */
-const fixedSeeds = [1168030258];
+const fixedSeeds = [
+  // After a restore, a container without a daemon writes between the placement and the start of its successor.
+  1168030258,
+  // A restored store gives a running task to another node.
+  1168031595,
+];
 
 async function play(seed: number, tally: Tally): Promise<void> {
   const [random, ids, { randomBytes }] = [seededRandom(seed), seededRandom(~seed), crypto];

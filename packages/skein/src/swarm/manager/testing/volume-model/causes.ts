@@ -50,7 +50,7 @@ interface Placement {
 /** The scheduler keeps a node's answer for three seconds. So it may not know yet that a node or a disk is back. */
 const answerMs = 3_000;
 /** A restored store may give a task to another node. */
-const keyOf = ({ id, nodeId }: Task): string => `${id} ${nodeId}`;
+export const keyOf = ({ id, nodeId }: Pick<Task, 'id' | 'nodeId'>): string => `${id} ${nodeId}`;
 const homeOf = (task: Task): string => `${slotOf(task)} ${task.nodeId}`;
 
 export class Causes {

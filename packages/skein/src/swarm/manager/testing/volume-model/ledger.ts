@@ -3,7 +3,7 @@ import { isRetired, lastGeneration } from '../../../../base/containers/volume-id
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { policyOf, serviceName } from '../../volumes/data.ts';
 import type { FakeDisk, FakeNode, FakeVolume } from '../volume-nodes.ts';
-import { Causes, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
+import { Causes, keyOf, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
 import { type Excuse, type Rule, rules } from './tally.ts';
 
 export class Ledger {
@@ -45,7 +45,7 @@ export class Ledger {
       const write = { number, slot, volume, task, copy };
       this.#all.push(write);
       copy?.writes.push(number);
-      if (!this.#disowned.has(task.id)) this.#last.set(`${slot} ${volume}`, write);
+      if (!this.#disowned.has(keyOf(task))) this.#last.set(`${slot} ${volume}`, write);
     }
   }
 
@@ -67,7 +67,7 @@ export class Ledger {
     if (this.#hasMoved) this.judge('movedAway', target && `${slot} does`, isReplaced && 'outOfReach');
     for (const volume of volumesOf(task)) this.#findsLastWrite(task, policy, volume);
     for (const other of running)
-      if (slotOf(other) === slot && other.nodeId !== task.nodeId) this.#disowned.add(other.id);
+      if (slotOf(other) === slot && other.nodeId !== task.nodeId) this.#disowned.add(keyOf(other));
   }
 
   moved(from: string, to: string, volume: string): void {
@@ -96,7 +96,7 @@ export class Ledger {
       const isMeant = nodeId === undefined || this.#copy(nodeId, volume)?.writes.includes(last.number);
       if (last.volume !== volume || !isMeant) continue;
       this.#last.delete(key);
-      this.#disowned.add(last.task.id);
+      this.#disowned.add(keyOf(last.task));
     }
   }
 
@@ -104,7 +104,8 @@ export class Ledger {
   choose(volume: string, nodeId: string): void {
     this.giveUp(volume);
     for (const [id, { containers }] of this.#world.nodes.all)
-      for (const task of containers.keys()) this.#disowned[id === nodeId ? 'delete' : 'add'](task);
+      for (const task of containers.keys())
+        this.#disowned[id === nodeId ? 'delete' : 'add'](keyOf({ id: task, nodeId: id }));
   }
 
   /** A command that is not meant to give up data has removed a copy. */

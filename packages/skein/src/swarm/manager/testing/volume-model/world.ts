@@ -9,6 +9,7 @@ import { explainWait, isAlive, isOnNode, isWanted, stateOf } from '../../tasks.t
 import { TestCluster } from '../cluster.ts';
 import { FakeNodes } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
+import { keyOf } from './causes.ts';
 import { Ledger } from './ledger.ts';
 import { Tally } from './tally.ts';
 
@@ -89,7 +90,7 @@ export class World extends TestCluster {
     const node = this.nodes.get(nodeId);
     if (how === 'up' && node.outages > 0) this.ledger.causes.returned(nodeId);
     node.outages = Number(how !== 'up');
-    if (how === 'off') for (const id of node.containers.keys()) this.#end(id);
+    if (how === 'off') for (const id of node.containers.keys()) this.#end({ id, nodeId });
     if (!this.store.view((tx) => tx.get('node', nodeId))) return;
     const state = how === 'up' ? NodeStatus_State.READY : NodeStatus_State.DOWN;
     this.changeNode(nodeId, ({ status }) =>
@@ -113,25 +114,32 @@ export class World extends TestCluster {
   }
 
   #stopContainers(): void {
-    for (const [id, container] of this.#containers) {
-      const stored = this.store.view((tx) => tx.get('task', id));
-      const isUp = this.isUp(container.task.nodeId);
+    for (const container of this.#containers.values()) {
+      const { id, nodeId } = container.task;
+      const stored = this.#assigned(id, nodeId);
+      const isUp = this.isUp(nodeId);
       const shouldStop = isUp && !(stored && isWanted(stored) && isAlive(stored));
       if (!(shouldStop || container.task.jobIteration) || container.ticksLeft-- > 0) continue;
-      this.#end(id);
+      this.#end(container.task);
       if (isUp && stored && isAlive(stored)) this.report(id, shouldStop ? TaskState.SHUTDOWN : TaskState.COMPLETE);
     }
   }
 
-  #end(id: string): void {
-    this.#containers.delete(id);
-    for (const [, node] of this.nodes.all) node.containers.delete(id);
+  #end(task: Pick<Task, 'id' | 'nodeId'>): void {
+    this.#containers.delete(keyOf(task));
+    this.nodes.get(task.nodeId).containers.delete(task.id);
+  }
+
+  /** An agent knows only the tasks of its own node. */
+  #assigned(id: string, nodeId: string): Task | undefined {
+    const stored = this.store.view((tx) => tx.get('task', id));
+    return stored?.nodeId === nodeId ? stored : undefined;
   }
 
   /** @returns the task's next state, or why it waits. */
   #step(task: Task): TaskState | string {
     const [node, state] = [this.nodes.get(task.nodeId), stateOf(task)];
-    if (this.#containers.has(task.id)) return TaskState.RUNNING;
+    if (this.#containers.has(keyOf(task))) return TaskState.RUNNING;
     if (!isWanted(task)) return TaskState.SHUTDOWN;
     if (state === TaskState.RUNNING) return TaskState.FAILED;
     const refusal = node.admit(task, 'prepare');
@@ -145,7 +153,7 @@ export class World extends TestCluster {
     const running = [...this.#containers.values()].map((container) => container.task);
     const volumes = containerOf(task.spec).mounts.map(({ source }) => source);
     this.ledger.start(task, running);
-    this.#containers.set(task.id, { task, ticksLeft: this.draw(task.jobIteration ? 8 : 4) });
+    this.#containers.set(keyOf(task), { task, ticksLeft: this.draw(task.jobIteration ? 8 : 4) });
     this.nodes.get(task.nodeId).containers.set(task.id, volumes);
     return TaskState.RUNNING;
   }
@@ -153,13 +161,7 @@ export class World extends TestCluster {
   #blocker(task: Task): string | undefined {
     const node = this.nodes.get(task.nodeId);
     const isBusy = task.expectedVolumes.some((own) =>
-      node.users(own.volume).some((id) =>
-        mustWaitFor(
-          task,
-          own,
-          this.store.view((tx) => tx.get('task', id)),
-        ),
-      ),
+      node.users(own.volume).some((id) => mustWaitFor(task, own, this.#assigned(id, task.nodeId))),
     );
     return isBusy ? 'waiting for a task to stop' : undefined;
   }
