@@ -22,6 +22,8 @@ const fixedSeeds = [
   1168030258,
   // A restored store gives a running task to another node.
   1168031595,
+  // One of two writers is removed between the placement and the start of a job.
+  1511205642,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {

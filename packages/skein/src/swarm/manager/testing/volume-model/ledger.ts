@@ -17,6 +17,8 @@ export class Ledger {
   readonly #waiting = new Set<string>();
   /** The slots that have ever got a node to write on. */
   readonly #writers = new Set<string>();
+  /** The jobs and readers that got their node while several slots wrote. */
+  readonly #hostless = new Set<string>();
   /** Copies whose data a finished move has taken to another node, with that node and its disk. */
   readonly #moved = new WeakMap<FakeVolume, { node: FakeNode; disk: FakeDisk }>();
   #hasMoved = false;
@@ -27,8 +29,13 @@ export class Ledger {
       volumesOf(task).flatMap((volume) => this.#lastWrite(task, volume) ?? []),
     );
     world.store.watch((events) => {
-      for (const task of events.flatMap(({ table, object }) => (table === 'task' ? (object as Task) : [])))
-        if (task.nodeId !== '' && writes(task)) this.#writers.add(slotOf(task));
+      for (const { table, object, previous } of events) {
+        const task = object as Task;
+        if (table !== 'task' || task.nodeId === '') continue;
+        if (writes(task)) this.#writers.add(slotOf(task));
+        else if ((previous as Task | undefined)?.nodeId === '' && this.#hasSeveralWriters())
+          this.#hostless.add(keyOf(task));
+      }
     });
   }
 
@@ -130,14 +137,19 @@ export class Ledger {
     if (!last) return;
     const isMissing = !this.#copy(task.nodeId, volume)?.writes.includes(last.number);
     const excuse =
-      (!writes(task) && this.#hasNoHost(last) && 'noHost') || (isMissing && this.causes.excuse(task, policy, last));
+      (!writes(task) && this.#hasNoHost(task, last) && 'noHost') ||
+      (isMissing && this.causes.excuse(task, policy, last));
     this.judge(rule, isMissing && `${slotOf(task)} starts without write ${last.number} of ${volume}`, excuse);
     if (isMissing) this.#last.delete(`${slotOf(task)} ${volume}`);
   }
 
   /** @returns whether a job or a reader has no single writer to go to. */
-  #hasNoHost(last: Write): boolean {
-    return !this.#hasService(last.slot) || [...this.#writers].filter((slot) => this.#hasService(slot)).length > 1;
+  #hasNoHost(task: Task, last: Write): boolean {
+    return !this.#hasService(last.slot) || this.#hasSeveralWriters() || this.#hostless.has(keyOf(task));
+  }
+
+  #hasSeveralWriters(): boolean {
+    return [...this.#writers].filter((slot) => this.#hasService(slot)).length > 1;
   }
 
   /** @returns that of a writer's slot. For a job or a reader, that of any slot. */
