@@ -4,10 +4,13 @@ import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
+import { createClient } from '@connectrpc/connect';
+import { Dispatcher } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { FakeExecutor } from '../agent/testing.ts';
+import { connectManager, managerRole } from '../identity/index.ts';
 import { startTestCluster } from '../manager/server/testing/port.ts';
 import { joinHost, startAgent } from './testing-hosts.ts';
 
@@ -47,4 +50,22 @@ test('a clone gets no session and stops its tasks, until the user lets it replac
   rmSync(mark);
   await eventually('the session of the clone', () => clone.status().connected, 60_000);
   assert.deepEqual([clones(), existsSync(mark)], [[], false]);
+});
+
+test('after an undo of a migration, dockerd takes the session from the stand-in, but not from an engine', async (t) => {
+  const cluster = await startTestCluster(t);
+  const { agent, identity } = await joinHost(t, cluster, executorOn('original'));
+  await eventually(
+    'its host is known',
+    () => cluster.store.view((tx) => tx.get('node', identity.nodeId))?.description?.hostId,
+  );
+  const { rootCa, certificate, key } = identity.credentials;
+  using connection = connectManager(cluster.address, { rootCa, serverName: managerRole, client: { certificate, key } });
+  const dispatcher = createClient(Dispatcher, connection.transport);
+  const open = async (request: object) => (await dispatcher.session(request)[Symbol.asyncIterator]().next()).value;
+  const dockerd = { description: { hostname: 'dockerd' } };
+  await assert.rejects(open(dockerd), /waiting until node fake/);
+  await agent.close({ stopTasks: false });
+  await eventually('the stand-in has the session', () => open({}));
+  assert.ok((await open(dockerd)).sessionId);
 });

@@ -30,7 +30,7 @@ export interface Arrival {
   readonly request: Pick<SessionRequest, 'description' | 'isClone'>;
   /** Where the call comes from. */
   readonly address: string;
-  /** Whether the node has a Session call open. */
+  /** Whether an engine has the node's Session call open. */
   readonly isConnected: boolean;
 }
 

@@ -81,6 +81,8 @@ export class Dispatcher {
   readonly #sessions: SessionTable;
   readonly #statuses: NodeStatuses;
   readonly #clones: Clones;
+  /** The Session calls without a description: `skein migrate` keeps a node alive with one, until its next engine arrives. */
+  readonly #standIns = new WeakSet<Wakeup>();
   readonly #batch: StatusBatch;
   readonly #policy: PolicyFeed;
   readonly #proxy: ProxyFeed;
@@ -241,7 +243,7 @@ export class Dispatcher {
     const { nodeId, address: caller, isForwarded } = callerOf(context.values);
     const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
     if (node === undefined) throw new RpcError('Unknown', 'node not found');
-    const isConnected = [...this.#sessionStreams.of(nodeId)].length > 0;
+    const isConnected = [...this.#sessionStreams.of(nodeId)].some((stream) => !this.#standIns.has(stream));
     this.#clones.admit(node, { request, address: caller, isConnected });
     // The manager's own node connects over loopback, so it gets the manager's address.
     const address = node.managerStatus?.addr ? hostOf(node.managerStatus.addr) : caller;
@@ -256,6 +258,7 @@ export class Dispatcher {
     using call = this.#sessionCalls.begin(nodeId);
 
     const wakeup = new Wakeup();
+    if (request.description === undefined) this.#standIns.add(wakeup);
     const unwatch = this.#sessionStreams.add(nodeId, wakeup);
     try {
       const ended = AbortSignal.any([context.signal, session.ended, call.replaced]);
