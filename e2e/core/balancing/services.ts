@@ -247,8 +247,16 @@ export const services = part(
       const read = async ({ enter, name }: { enter: readonly string[]; name: string }): Promise<string> =>
         (await cluster.runAsync('node1', [...enter, 'nft', 'list', 'table', 'ip', name])).stdout;
       const tables = [...host, inside, { enter: [], name: 'foreign' }];
+      // The manager may count node2's task as running before the gossip has told node1 of it.
+      const inspect = ['docker', 'inspect', '--format', '{{.NetworkSettings.Networks.front.IPAddress}}'];
+      for (const node of ['node1', 'node2']) {
+        const { id } = await task(cluster, node, 'filtering');
+        const address = (await cluster.mustAsync(node, [...inspect, id])).trim();
+        await eventually(`the table leads to ${address}`, async () =>
+          new RegExp(`dnat to .*${RegExp.escape(address)}\\b`).test(await read(inside)),
+        );
+      }
       const before = await Promise.all(tables.map(read));
-      assert.match(await read(inside), /chain/);
       for (const { enter, name } of host)
         await cluster.mustAsync('node1', [...enter, 'nft', 'delete', 'table', 'ip', name]);
       await cluster.mustAsync('node1', [...place.enter, 'nft', 'flush', 'ruleset']);
