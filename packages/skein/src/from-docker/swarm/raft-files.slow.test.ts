@@ -141,6 +141,12 @@ test('only a sole manager applies entries that nobody confirmed, and a later lea
   assert.throws(() => read(commit(3)), /entry 3 was confirmed, but is missing/);
 });
 
+test('a written log has an entry after its snapshot, so that dockerd elects itself at once', () => {
+  using raft = temporary();
+  writeRaft(raft.path, { member: { nodeId: 'a', address: '192.0.2.1:2377' }, index: 9n, store: {} }, logKey);
+  assert.equal(readRaft(raft.path, [logKey]).index, 10n);
+});
+
 test('the log continues a snapshot, and damage to the snapshot is reported', () => {
   using raft = temporary();
   const member = { nodeId: 'a', address: '192.0.2.1:2377' };

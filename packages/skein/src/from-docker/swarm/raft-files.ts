@@ -7,6 +7,7 @@ import { errorText, SkeinError } from '../../base/index.ts';
 import { makeDirectoryDurably, namesIn, writeDurablySync } from '../../base/state/index.ts';
 import { open, seal } from './envelope.ts';
 import {
+  EntrySchema,
   HardStateSchema,
   LogRecord_Type,
   MemberSchema,
@@ -99,7 +100,7 @@ export interface RaftContent {
   readonly store: MessageInitShape<typeof Snapshot_StoreSchema>;
 }
 
-/** Writes the files of a sole manager: a snapshot, and a log that only points to it. */
+/** Writes the files of a sole manager: a snapshot, and a log that points to it and changes nothing. */
 export function writeRaft(raft: string, { member, index, store }: RaftContent, key: Uint8Array): void {
   const term = 1n;
   const raftId = (randomBytes(8).readBigUInt64BE() >> 1n) + 1n;
@@ -110,10 +111,14 @@ export function writeRaft(raft: string, { member, index, store }: RaftContent, k
   for (const directory of [snapshotDirectory(raft), logDirectory(raft)]) makeDirectoryDurably(directory);
   const snapshot = encode(SnapshotFileSchema, { crc: crc32c(data), data });
   writeDurablySync(join(snapshotDirectory(raft), fileName(term, index, 'snap')), snapshot);
+  // A sole manager elects itself once it has applied an entry (swarmkit raft.go: campaignWhenAble).
+  // Without one, dockerd 28 starts no task until its election timeout of 10 to 20 s has passed.
+  const empty = { term, index: index + 1n, data: seal(new Uint8Array(), key) };
   const log = encodeLogFile([
     { type: LogRecord_Type.MEMBER, data: encode(MemberSchema, own) },
     { type: LogRecord_Type.SNAPSHOT, data: encode(SnapshotMarkSchema, { index, term, voters }) },
-    { type: LogRecord_Type.STATE, data: encode(HardStateSchema, { term, commit: index }) },
+    { type: LogRecord_Type.ENTRY, data: encode(EntrySchema, empty) },
+    { type: LogRecord_Type.STATE, data: encode(HardStateSchema, { term, commit: empty.index }) },
   ]);
   writeDurablySync(join(logDirectory(raft), fileName(0n, 0n, 'wal')), log);
 }
