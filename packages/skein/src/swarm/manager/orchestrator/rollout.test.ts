@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
   NodeStatus_State,
@@ -451,3 +451,26 @@ for (const [name, change] of Object.entries({
     cluster.run(20_000);
     assert.equal(status(cluster, id)?.state, State.COMPLETED);
   });
+
+for (const [name, lose] of Object.entries({
+  'does not answer': ({ status }: Node) =>
+    Object.assign(status ?? {}, { state: NodeStatus_State.DOWN, message: 'host does not answer' }),
+  'is drained': ({ spec }: Node) => Object.assign(spec ?? {}, { availability: NodeSpec_Availability.DRAIN }),
+}))
+  for (const fails of [false, true])
+    test(`if a new task's node ${name}, the update waits for the replacement${fails ? ', and notices its failure' : ''}`, async () => {
+      await using cluster = new TestCluster();
+      for (const id of ['n3', 'n4', 'n5']) cluster.addNode(id);
+      const id = deploy(cluster, {});
+      cluster.behaviour = (task) => (image(task) === 'two' ? TaskState.STARTING : TaskState.RUNNING);
+      cluster.update(id, (spec) => setImage(spec, 'two'));
+      cluster.run(2_000);
+      const { nodeId } = cluster.tasks(id).find((task) => image(task) === 'two') as Task;
+      cluster.changeNode(nodeId, lose);
+      cluster.run(30_000);
+      assert.deepEqual(images(cluster, id), { one: 3 });
+      cluster.behaviour = fails ? badTwo : () => TaskState.RUNNING;
+      cluster.run(30_000);
+      assert.deepEqual(images(cluster, id), fails ? { one: 3 } : { two: 4 });
+      assert.equal(status(cluster, id)?.state, fails ? State.PAUSED : State.COMPLETED);
+    });

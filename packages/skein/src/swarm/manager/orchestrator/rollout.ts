@@ -120,7 +120,10 @@ export class Rollouts {
     const monitorMs = config.monitor ? durationMs(config.monitor) : defaultMonitorMs;
     // Somebody may have set the clock back.
     for (const [id, at] of progress.seenUp) progress.seenUp.set(id, Math.min(at, now));
-    for (const slot of slots) watchTasks(slot, progress, now);
+    for (const slot of slots) {
+      followReplacement(tx, service, slot, progress);
+      watchTasks(slot, progress, now);
+    }
     const failure = newFailure(slots, progress, monitorMs, now);
     if (failure && progress.failed.size / Math.max(progress.total, 1) > config.maxFailureRatio)
       if (actOnFailure(tx, service, failure, config, now)) {
@@ -301,6 +304,18 @@ function recover(service: Service, slots: readonly Slot[], outdated: readonly Sl
     if (stateOf(task) === TaskState.RUNNING) progress.seenUp.set(task.id, now);
   }
   return { ...progress, total: outdated.length + progress.made.size };
+}
+
+/** A new task may lose its node before it runs. The slot then stays busy until the replacement runs, which is monitored instead. */
+function followReplacement(tx: WriteTransaction, service: Service, slot: Slot, progress: Progress): void {
+  const id = progress.busy.get(slot.key);
+  if (id === undefined || progress.seenUp.has(id)) return;
+  const task = tx.get('task', id);
+  if (task && (stateOf(task) >= TaskState.RUNNING || wantedTasks(slot).some((each) => each.id === id))) return;
+  const replacement = currentTask(tx, service, slot);
+  if (!replacement) return;
+  progress.busy.set(slot.key, replacement.id);
+  for (const ids of [progress.made, progress.reruns]) if (ids.delete(id)) ids.add(replacement.id);
 }
 
 /** Records when the new tasks come up. A task that ends or is given up before that counts too. */
