@@ -212,9 +212,15 @@ export class VolumeControl implements VolumeRequests {
       return { Volumes: [...group.volumes], NodeID: to, Node: nodeName(tx, to), Slots, Warnings: warnings };
     });
     const volumes = assignment.Volumes.filter((each) => Object.hasOwn(inventories.get(to)?.missingDisks ?? {}, each));
-    if (mayBeEmpty && volumes.length > 0)
+    if (!mayBeEmpty || volumes.length === 0) return assignment;
+    try {
       await this.#nodes().order(to, { op: 'forget-disks', volumes }, withTimeout(signal, listTimeoutMs));
-    return assignment;
+      return assignment;
+    } catch (error) {
+      // The assignment is stored, so an error would tell the user that the former data still counts.
+      const warning = `${assignment.Node} may still wait for the missing disk of ${volumes.join(', ')} (${errorText(error)}): if so, run this command again`;
+      return { ...assignment, Warnings: [...assignment.Warnings, warning] };
+    }
   }
 
   async remove(volume: string, node: string, signal: AbortSignal, force = false): Promise<void> {

@@ -24,6 +24,8 @@ const fixedSeeds = [
   1168031595,
   // One of two writers is removed between the placement and the start of a job.
   1511205642,
+  // A node goes off after `assign --empty` is stored, and before it has forgotten its missing disk.
+  297228988,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {
