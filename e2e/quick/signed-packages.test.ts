@@ -21,7 +21,7 @@ import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import * as fc from 'fast-check';
 import { type Origin, updateAdvice } from '../../packages/skein/src/cli/commands/cluster/origin.ts';
-import { defaultSource, loadPackages } from '../../packages/skein/src/cli/commands/cluster/packages.ts';
+import { defaultSource, loadPackages, originAdvice } from '../../packages/skein/src/cli/commands/cluster/packages.ts';
 import { isSignedBy } from '../../packages/skein/src/cli/commands/cluster/signature.ts';
 import { removeIndexes, writeIndexes } from '../../packaging/indexes.ts';
 import { Signer } from '../../packaging/signing.ts';
@@ -126,7 +126,24 @@ test('a directory that the user names may lack the signature, but not have a wro
 
 test('a package in the current directory comes before the origin, with a warning', async () => {
   const origin = { place: publish(signer).url, key: signer.key };
-  assert.match(await load(origin, undefined, publish(undefined).directory), /^Warning: .*unverified.*--package http/);
+  const { directory } = publish(undefined);
+  assert.match(await load(origin, undefined, directory), /^Warning: .*--package http/);
+  assert.match(originAdvice([directory], origin), /^That is the version in .*newest release, give --package http/);
+  assert.equal(originAdvice([origin.place], origin), '');
+});
+
+test('a local package is verified with the checksums beside it, or called unverified', async () => {
+  const origin = { place: publish(signer).url, key: signer.key };
+  const { directory, url } = publish(signer);
+  const sources = [directory, join(directory, deb)];
+  for (const source of sources) assert.match(await load(origin, source), /matches its signed checksum/);
+  assert.match(await load(origin, `${url}/${deb}`), /is not verified/);
+  writeFileSync(join(directory, 'SHA256SUMS'), `${'0'.repeat(64)}  ${deb}\n`);
+  for (const source of sources) await assert.rejects(load(origin, source), /not a signature.*Copy the/s);
+  rmSync(join(directory, 'SHA256SUMS.sig'));
+  for (const source of sources) await assert.rejects(load(origin, source), /does not match SHA256SUMS.*Copy the/s);
+  rmSync(join(directory, 'SHA256SUMS'));
+  for (const source of sources) assert.match(await load(origin, source), /is not verified/);
 });
 
 test('only a later release asks for a new command', () => {

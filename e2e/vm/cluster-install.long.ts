@@ -108,8 +108,14 @@ busybox httpd -p 127.0.0.1:8000 -h /www >/dev/null 2>&1`);
     async () => {
       const [version] = await versions();
       serve(publishLater(ethernet.folder, first, key));
-      await type('skein cluster add ssh://root@node4');
+      await servers[0]?.run('truncate --size 1M /var/cache/skein/*.deb');
+      await servers[1]?.run('printf damage | dd of=$(ls /var/cache/skein/*.deb) bs=1M seek=20 conv=notrunc');
+      const added = await type('skein cluster add ssh://root@node4');
+      assert.match(added, /install Skein \S+ from node3:/);
       assert.deepEqual(await versions(), Array(4).fill(version));
+      await servers[3]?.run('apt-mark hold skein');
+      await assert.rejects(type('skein cluster upgrade'), /node4 has its package on hold.*Nothing was changed/s);
+      await servers[3]?.run('apt-mark unhold skein');
       assert.match(await type('skein cluster upgrade'), /matches its signed checksum.*All hosts run Skein \S+next/s);
       assert.deepEqual(await versions(), Array(4).fill(`${version}.next`));
     },

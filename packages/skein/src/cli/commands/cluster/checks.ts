@@ -36,13 +36,14 @@ export function unsupported({ server, facts }: Checked): string[] {
 }
 
 export function packageObstacles({ server, facts }: Checked, deb: Pick<Package, 'version' | 'glibc'>): string[] {
-  const { installed, glibc, freeBytes } = facts;
+  const { installed, isHeld, glibc, freeBytes } = facts;
   return said(server.name, [
     isOlder(glibc, deb.glibc) &&
       `has glibc ${glibc}, but Skein needs ${deb.glibc}: use a later system than ${facts.system}`,
     installed !== deb.version &&
       freeBytes < neededBytes &&
       `has ${humanSize(freeBytes)} of free disk space: the installation needs ${humanSize(neededBytes)}`,
+    installed !== deb.version && isHeld && 'has its package on hold: run "apt-mark unhold skein" there',
     installed !== '' &&
       isOlder(deb.version, installed) &&
       `has Skein ${installed}, which is newer than the package's ${deb.version}: give --package with that version or a later one`,

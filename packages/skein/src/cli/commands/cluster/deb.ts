@@ -35,7 +35,8 @@ export async function readPackage(source: string, bytes: Buffer): Promise<Packag
     const [, glibc = '0'] = /\blibc6 \(>= ([\d.]+)/.exec(field('Depends')) ?? [];
     return { source, version, architecture, glibc, bytes };
   } catch (cause) {
-    throw new CommandError(`${source} is not a Debian package of Skein: ${errorText(cause)}`, 1, { cause });
+    const remedy = 'Download skein_VERSION_ARCHITECTURE.deb again';
+    throw new CommandError(`${source} is not a Debian package of Skein: ${errorText(cause)}.\n${remedy}`, 1, { cause });
   }
 }
 

@@ -81,6 +81,7 @@ describe('hosts', () => {
     assert.match(obstacles({ glibc: '2.4' }), /^a has glibc 2.4, but Skein needs 2.35/);
     assert.match(obstacles({ kernel: '5.4.0-1' }), /^a has Linux 5.4.0-1/);
     assert.match(obstacles({ freeBytes: 1e8 }), /^a has 100MB of free disk space/);
+    assert.match(obstacles({ installed: '0.2.0+9', isHeld: true }), /^a has its package on hold: run "apt-mark unhold/);
     assert.match(obstacles({ installed: '0.3.0+1' }), /^a has Skein 0.3.0\+1, which is newer/);
     assert.match(obstacles({ docker: 'swarm' }), /skein migrate/);
     assert.match(obstacles({ hasSwarmFiles: true }), /its daemon does not answer/);

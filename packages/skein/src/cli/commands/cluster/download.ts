@@ -27,7 +27,10 @@ export async function download(url: string, { environment, signal }: Downloader)
     throw new Error(`the server answered with status ${status}`);
   } catch (cause) {
     signal.throwIfAborted();
-    throw new (status === 404 ? NotFound : CommandError)(`cannot download ${url}: ${errorText(cause)}`, 1, { cause });
+    // OpenSSL's own words for this only name a line of its source.
+    const lacksTls = cause instanceof Error && 'code' in cause && cause.code === 'EPROTO';
+    const reason = lacksTls ? 'the TLS handshake has failed: check that this port serves HTTPS' : errorText(cause);
+    throw new (status === 404 ? NotFound : CommandError)(`cannot download ${url}: ${reason}`, 1, { cause });
   }
 }
 

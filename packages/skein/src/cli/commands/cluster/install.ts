@@ -43,14 +43,15 @@ export async function upload(server: Server, deb: Package, onProgress: (percent:
   await server.run(`${matches(part)} || { ${damaged}; }\nchmod 644 ${part}\nmv ${part} ${path}`, checkMs);
 }
 
-/** @returns the package that `upload` has left on a host, or undefined if it is not there. */
+/** @returns the package that `upload` has left on a host, or undefined if it is missing or dpkg cannot unpack it. */
 export async function packageOn(
   server: Server,
   wanted: Pick<Package, 'version' | 'architecture'>,
 ): Promise<Package | undefined> {
   const path = pathOf(wanted);
   const { input, output, ended } = server.start('sh -s', uploadMs);
-  input.end(`[ ! -e ${shellWord(path)} ] || { echo begin; base64 ${shellWord(path)}; }`);
+  const file = shellWord(path);
+  input.end(`if dpkg-deb --fsys-tarfile ${file} >/dev/null 2>&1; then echo begin; base64 ${file}; fi`);
   // A login shell may print something first.
   const [, [, encoded]] = await Promise.all([ended, text(output).then((all) => all.split(/^begin$/m))]);
   return encoded ? await readPackage(`${server.name}:${path}`, Buffer.from(encoded, 'base64')) : undefined;

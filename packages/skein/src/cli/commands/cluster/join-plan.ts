@@ -5,6 +5,7 @@ import { program } from '../../program.ts';
 import { allAddresses, chosenAddresses, interfaceObstacles } from './addresses.ts';
 import { clockObstacles, nameObstacles, newcomerObstacles, notesOn, packageObstacles } from './checks.ts';
 import type { Daemon } from './daemon.ts';
+import { compareVersions } from './deb.ts';
 import {
   chooseNetwork,
   type DataPath,
@@ -119,8 +120,9 @@ function memberObstacles({ hosts, witnesses, existing, packages, dataPath }: Joi
     if (!nodeOf(host, existing?.nodes))
       return [`${server.name} is in another swarm: run "${program} --host ${server.url} swarm leave" first`];
     if (facts.installed === version) return [];
+    const isBehind = compareVersions(facts.installed, version ?? '') < 0;
     return [
-      `${server.name} has Skein ${facts.installed}, but the package is ${version}: give --package with the cluster's version, or run "${program} cluster upgrade" first`,
+      `${server.name} has Skein ${facts.installed}, but the package is ${version}: give --package with the cluster's version${isBehind ? `, or run "${program} cluster upgrade" first` : ''}`,
     ];
   });
   const actual = existing && wishOf(existing).dataPath;

@@ -25,6 +25,11 @@ export function readOrigin(home = resolve(import.meta.dirname, '..')): Origin {
   return { place: read('origin', /^.+$/), key: read('signing-key', /^[\da-f]{64}$/) };
 }
 
+export const isUrl = (source: string): boolean => /^\w+:\/\//.test(source);
+export const directoryOf = (source: string): string => (isUrl(source) ? source : resolve(source)).replace(/\/*$/, '/');
+export const isOrigin = (source: string, { place }: Origin): boolean =>
+  place !== undefined && directoryOf(source) === directoryOf(place);
+
 /** @param version of a Debian package. @returns a line for the user if that is a later release than this command. */
 export function updateAdvice(version: string, { place }: Origin = readOrigin(), own = productVersion.version): string {
   const release = (text: string): string => text.replace(/\+.*/, '').replace('-', '~');

@@ -89,6 +89,9 @@ test("a URL names a package, or a release's directory with its checksums", async
   assert.deepEqual(await load([`${url}/skein_0.3.0_arm64.deb`], 'arm64'), ['arm64 0.3.0 2.35']);
   await assert.rejects(load([`${url}/absent`], 'arm64'), /absent\/SHA256SUMS: the server answered with status 404/);
   await assert.rejects(load([`http://127.0.0.2:${port}/release`], 'arm64'), /use https:/);
+  await assert.rejects(load([url.replace('http:', 'https:')], 'arm64'), /check that this port serves HTTPS/);
+  await assert.rejects(load([`${url}/skein-0.3.0-linux-x64.tar.gz`], 'arm64'), /is an archive, but the servers need/);
+  for (const word of ['', '0.3.0']) await assert.rejects(load([word], 'arm64'), /names no file or directory.*URL/s);
   appendFileSync(file, 'x');
   await assert.rejects(load([url], 'arm64'), /does not match SHA256SUMS/);
 });

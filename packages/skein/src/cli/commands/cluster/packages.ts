@@ -1,29 +1,20 @@
 /** Finds the packages to install: in files, in directories, at URLs, or where this command came from. */
-import { hash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
-import { inputLimits } from '../../../base/input/limited.ts';
-import { readUserFile } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
 import { type Checked, unsupported } from './checks.ts';
-import { compareVersions, type Package, readPackage } from './deb.ts';
-import { type Downloader, download, NotFound } from './download.ts';
+import { checkedPackage, howToGet, type Loader, readChecksums } from './checksums.ts';
+import { compareVersions, type Package } from './deb.ts';
 import { packageOn } from './install.ts';
-import { type Origin, readOrigin } from './origin.ts';
+import { directoryOf, isOrigin, isUrl, readOrigin } from './origin.ts';
 import { refuse } from './report.ts';
-import { isSignedBy } from './signature.ts';
 import type { Surveyed } from './survey.ts';
 
 const fileName = /^skein_[\w.+~-]+_([a-z\d]+)\.deb$/;
-const howToGet =
-  'Download it from a release, or run "npm run package" in a checkout of Skein. Then give --package FILE, DIRECTORY or URL';
-const distrust = 'Try again, because a release may be under way. If the error stays, tell its publishers.';
 
 /** Architecture → package. */
 export type Packages = ReadonlyMap<string, Package>;
-
-type Loader = Downloader & Pick<Context, 'out'> & { readonly origin: Origin };
 
 /** @returns the first of the usual directories that has a package, or else the command's origin. @throws CommandError */
 export function defaultSource({ err }: Pick<Context, 'err'>, directory = process.cwd(), origin = readOrigin()): string {
@@ -36,16 +27,15 @@ export function defaultSource({ err }: Pick<Context, 'err'>, directory = process
   if (source === undefined)
     throw new CommandError(`found no skein_VERSION_ARCHITECTURE.deb in ${places.join(' or ')}.\n${howToGet}`);
   if (origin.place !== undefined && !isOrigin(source, origin))
-    err.write(
-      `Warning: taking the package in ${source}, unverified. For the published one, give --package ${origin.place}\n`,
-    );
+    err.write(`Warning: taking the package in ${source}. For the published one, give --package ${origin.place}\n`);
   return source;
 }
 
-const isUrl = (source: string): boolean => /^\w+:\/\//.test(source);
-const directoryOf = (source: string): string => (isUrl(source) ? source : resolve(source)).replace(/\/*$/, '/');
-const isOrigin = (source: string, { place }: Origin): boolean =>
-  place !== undefined && directoryOf(source) === directoryOf(place);
+/** A forgotten package must not pass for the newest release. @returns a line for an upgrade that has nothing to do. */
+export function originAdvice(sources: readonly string[], origin = readOrigin()): string {
+  if (origin.place === undefined || sources.some((source) => isOrigin(source, origin))) return '';
+  return `That is the version in ${sources.join(' and ')}. For the newest release, give --package ${origin.place}\n`;
+}
 
 const isDirectory = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
@@ -77,6 +67,7 @@ export async function packagesForNewcomer(
     context.out.write(`${server.name}: reading its package\n`);
     const found = await packageOn(server, { version: facts.installed, architecture });
     if (found) return new Map([[architecture, found]]);
+    context.out.write(`${server.name}: has no intact copy\n`);
   }
   return await packagesFor(context, [host], sources);
 }
@@ -118,60 +109,20 @@ async function* packagesAt(
   isWanted: (name: string) => boolean,
   loader: Loader,
 ): AsyncIterable<Package> {
-  if (isUrl(source) ? !/\.deb(\?|$)/.test(source) : isOrigin(source, loader.origin))
-    return yield* verifiedPackages(directoryOf(source), isWanted, loader);
-  const files = isDirectory(source) ? readdirSync(source).filter(isWanted) : [''];
-  for (const file of isUrl(source) ? [source] : files.map((name) => resolve(source, name)))
-    yield await readPackage(file, await contentOf(file, loader));
-}
-
-async function* verifiedPackages(
-  directory: string,
-  isWanted: (name: string) => boolean,
-  loader: Loader,
-): AsyncIterable<Package> {
-  const get = (file: string): Promise<Buffer> =>
-    contentOf(file, loader).catch((cause: unknown) => {
-      if (!(cause instanceof CommandError) || !isOrigin(directory, loader.origin)) throw cause;
-      throw new CommandError(`${cause.message}\nThis command was installed from there. ${howToGet}`, 1, { cause });
-    });
-  const sums = await get(`${directory}SHA256SUMS`);
-  const isSigned = await checkSignature(directory, sums, loader);
-  for (const [, sum, name = ''] of sums.toString().matchAll(/^([\da-f]{64}) [ *](\S+)/gm)) {
-    if (!isWanted(name)) continue;
-    const file = directory + name;
-    const bytes = await get(file);
-    if (hash('sha256', bytes) !== sum)
-      throw new CommandError(`${file} does not match SHA256SUMS. Nothing was installed.\n${distrust}`);
-    loader.out.write(
-      `${name} matches its ${isSigned ? 'signed checksum' : 'checksum, whose signature was not checked'}\n`,
-    );
-    yield await readPackage(file, bytes);
+  if (isUrl(source) && /\.deb(\?|$)/.test(source)) return yield await checkedPackage(source, undefined, loader);
+  if (/\.(tar\.gz|zip)$/.test(source) && !isDirectory(source))
+    throw new CommandError(`${source} is an archive, but the servers need Skein's Debian package.\n${howToGet}`);
+  if (isUrl(source) || isOrigin(source, loader.origin)) {
+    const directory = directoryOf(source);
+    const checksums = await readChecksums(directory, loader);
+    for (const name of checksums.sums.keys().filter(isWanted))
+      yield await checkedPackage(directory + name, checksums, loader);
+    return;
   }
-}
-
-/** @returns whether the checksums are signed. Only a directory that the user has chosen may lack the signature. */
-async function checkSignature(directory: string, sums: Buffer, loader: Loader): Promise<boolean> {
-  const { key } = loader.origin;
-  if (key === undefined) return false;
-  const file = `${directory}SHA256SUMS.sig`;
-  const signature = await contentOf(file, loader).catch((cause: unknown) => {
-    if (!(cause instanceof CommandError)) throw cause;
-    // Release 0.4.0 has no signature.
-    if (cause instanceof NotFound && !isOrigin(directory, loader.origin)) return undefined;
-    throw new CommandError(`${cause.message}\nNothing was installed, because this command needs that signature.`, 1, {
-      cause,
-    });
-  });
-  if (signature === undefined) return false;
-  if (isSignedBy(key, sums, signature)) return true;
-  throw new CommandError(
-    `${file} is not a signature of SHA256SUMS by the key that came with this command. Nothing was installed.\n${distrust} If they have announced a new key, install the command again.`,
-  );
-}
-
-async function contentOf(file: string, loader: Loader): Promise<Buffer> {
-  if (!isUrl(file)) return readUserFile(file, inputLimits.package);
-  if (!/SHA256SUMS(\.sig)?$/.test(file)) loader.out.write(`Downloading ${file}\n`);
-  return await download(file, loader);
+  if (!existsSync(source)) throw new CommandError(`--package "${source}" names no file or directory.\n${howToGet}`);
+  const [directory, names] = isDirectory(source)
+    ? [directoryOf(source), readdirSync(source).filter(isWanted)]
+    : [directoryOf(dirname(source)), [basename(source)]];
+  const checksums = existsSync(`${directory}SHA256SUMS`) ? await readChecksums(directory, loader) : undefined;
+  for (const name of names) yield await checkedPackage(directory + name, checksums, loader);
 }

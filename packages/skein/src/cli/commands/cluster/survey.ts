@@ -26,6 +26,8 @@ export interface Facts {
   readonly etcd: string;
   /** The version of Skein's package. Empty if it is not installed completely. */
   readonly installed: string;
+  /** Whether `apt-mark hold` keeps apt from changing that package. */
+  readonly isHeld: boolean;
   /** Whether the daemon answers, and runs the installed program. */
   readonly isCurrent: boolean;
   /** Undefined if no daemon answers. */
@@ -73,6 +75,7 @@ fi
 if has etcd; then ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) etcd --version | sed -n 's/^etcd Version: /etcd=/p'
 else apt-cache policy etcd-server | sed -n 's/^ *Candidate: /etcd=/p'; fi
 dpkg-query --show --showformat '\${db:Status-Status}=\${Version}\\n' skein | grep ^installed=
+dpkg-query --show --showformat 'wanted=\${db:Status-Want}\\n' skein
 [ -z "$(ls -A /var/lib/skein/swarm)" ] || echo swarmFiles=yes
 if systemctl is-active --quiet skein; then
   echo "program=$(${installedProgram} --version)"
@@ -111,6 +114,7 @@ export function parseFacts(output: string, now: number): Facts {
     docker: (['swarm', 'installed'] as const).find((state) => state === one('docker')) ?? 'none',
     etcd: /^(?:\d+:)?(\d+\.\d+)/.exec(one('etcd'))?.[1] ?? '',
     installed: one('installed'),
+    isHeld: one('wanted') === 'hold',
     isCurrent: swarm !== undefined && one('program') === `Skein version ${info?.ServerVersion}`,
     swarm,
     hasSwarmFiles: one('swarmFiles') !== '',

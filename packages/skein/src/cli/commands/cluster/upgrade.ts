@@ -18,7 +18,7 @@ import type { JoinOptions } from './join.ts';
 import { type Existing, nodeOf, readSwarm } from './join-plan.ts';
 import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
 import { updateAdvice } from './origin.ts';
-import { packageFor, packagesFor } from './packages.ts';
+import { originAdvice, packageFor, packagesFor } from './packages.ts';
 import { announce, examine, HostLines, resumably } from './report.ts';
 import { isManager, problemOf, upgradeOrder } from './roles.ts';
 import { teachManagers } from './saved-context.ts';
@@ -75,7 +75,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   const notes = due.length === 0 ? ['all hosts have this version already'] : [];
   if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
-    out.write(`All hosts run Skein ${version} already.\n`);
+    out.write(`All hosts run Skein ${version} already.\n${originAdvice(sources)}`);
     return await finish(context, manager, existing);
   }
   const unlockKey = await unlockKeyOf(context, existing);
