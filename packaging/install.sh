@@ -24,7 +24,7 @@ choose() {
   origin=$published
   # A whole copy of the directory works without the internet.
   if [ -f "$0" ] && [ -f "$(dirname "$0")/$name" ]; then
-    if [ -z "$origin" ] || ls "$(dirname "$0")"/skein_*.deb >/dev/null 2>&1; then origin=$(dirname "$0"); fi
+    if [ -z "$origin" ] || ls "$(dirname "$0")"/SHA256SUMS "$(dirname "$0")"/skein_*.deb >/dev/null 2>&1; then origin=$(dirname "$0"); fi
   fi
   origin=${1:-$origin}
   case $origin in
@@ -54,8 +54,8 @@ main() {
     '~' | '~/'*) prefix=${HOME:?set it, or SKEIN_PREFIX}${prefix#?} ;;
     *) prefix=$PWD/$prefix ;;
   esac
-  home=$prefix/lib/skein-command link=$prefix/bin/skein
-  if [ -e "$link" ] && [ "$(readlink "$link")" != "$home/bin/skein" ]; then
+  home=${prefix%/}/lib/skein-command link=${prefix%/}/bin/skein
+  if [ -e "$link" ] && [ ! "$link" -ef "$home/bin/skein" ]; then
     fail "$link is from another installation. Remove that first, such as with: npm uninstall --global skein"
   fi
   if [ -z "${SKEIN_PREFIX:-}" ] && [ -e /usr/lib/skein/bin/skeind ]; then
@@ -78,9 +78,9 @@ main() {
   mv "$work/skein" "$home"
   ln -sfn "$home/bin/skein" "$link"
 
-  echo "Installed $version as $link"
+  printf '%s\n' "Installed $version as $link" "It will take the servers' package from $origin"
   [ "$(command -v skein)" -ef "$link" ] ||
-    printf '%s\n  export PATH="%s:$PATH"\n' "To use it, run this line, and add it to your shell's profile:" "$prefix/bin"
+    printf '%s\n  export PATH="%s:$PATH"\n' "To use it, run this line, and add it to your shell's profile:" "${link%/*}"
 }
 
 # On the last line, so that a download that was cut off does nothing.

@@ -38,7 +38,10 @@ function machine(named = (prefix: string): string => prefix) {
 
 test('it installs the command, notes where it came from, and replaces it', () => {
   const { prefix, install, state } = machine();
-  assert.match(install(publish('echo one')), /^0 Installed one as .*\n.*\n {2}export PATH=/);
+  assert.match(
+    install(publish('echo one')),
+    /^0 Installed one as .*\n.*package from .*release-.*\n.*\n {2}export PATH=/,
+  );
   const later = publish('echo two');
   assert.match(install(later), /^0 Installed two/);
   assert.equal(state(), 'skein-command two');
@@ -81,9 +84,18 @@ test('a tilde that the shell has not expanded means the home directory', () => {
   assert.equal(state(), 'skein-command one');
 });
 
+test('another spelling of the prefix names the same installation', () => {
+  const endings = ['/', '', '/bin/..'];
+  const { install, state } = machine((prefix) => prefix + endings.shift());
+  for (const word of ['one', 'two', 'three']) assert.match(install(publish(`echo ${word}`)), /^0 Installed/);
+  assert.equal(state(), 'skein-command three');
+});
+
 test('a whole copy of a published directory needs no download', () => {
   const { install } = machine();
   const directory = publish('echo one', 'http://127.0.0.1:1');
   writeFileSync(join(directory, 'skein_1_amd64.deb'), '');
   assert.match(install(directory), /^0 Installed one/);
+  rmSync(join(directory, 'SHA256SUMS'));
+  assert.match(install(directory), /^1 Downloading http:\/\/127\.0\.0\.1:1\//);
 });
