@@ -1,5 +1,6 @@
 /** `npm run bench:migration`: how long a manager's tasks are down in `skein migrate`, compared with a restart of dockerd. */
 import { loadavg } from 'node:os';
+import { unpackedUnstable } from '../e2e/support/dockerd.ts';
 import { bootDockerServer, untilClocksRun } from '../e2e/vm/docker-server.ts';
 import { Ethernet } from '../e2e/vm/ethernet.ts';
 import { eventually } from '../packages/skein/src/base/testing.ts';
@@ -11,7 +12,8 @@ const commands = ['systemctl restart docker', 'skein migrate', 'skein migrate --
 const files = '/var/lib/docker/volumes/data/_data/*';
 
 await using ethernet = new Ethernet();
-const server = await bootDockerServer(ethernet, replicas);
+const server = await bootDockerServer(ethernet, replicas, unpackedUnstable);
+const version = (await server.run('docker version --format {{.Server.Version}}')).trim();
 
 async function untilAllWrite(): Promise<void> {
   await untilClocksRun(server, replicas);
@@ -29,6 +31,8 @@ async function downtime(command: string): Promise<number> {
   return Number(await server.run(`awk '${longest}' ${files}`));
 }
 
+// dockerd records the tasks that its restarts end like crashes, and `skein migrate` ends with the doctor.
+await server.run('docker swarm update --task-history-limit 1');
 await untilAllWrite();
 const seconds = new Map(commands.map((command): [string, number[]] => [command, []]));
 for (let round = 0; round < rounds; round++) {
@@ -38,4 +42,4 @@ for (let round = 0; round < rounds; round++) {
 }
 for (const [command, times] of seconds)
   console.log(`${command.padEnd(26)}${times.map((time) => `${time.toFixed(1)} s`.padStart(8)).join('')}`);
-console.log(`${replicas} tasks; load average ${loadavg()[1]?.toFixed(1)}`);
+console.log(`dockerd ${version}; ${replicas} tasks; load average ${loadavg()[1]?.toFixed(1)}`);

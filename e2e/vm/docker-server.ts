@@ -11,13 +11,17 @@ const clock = 'trap exit TERM; while :; do cut -d " " -f 1 /proc/uptime >>/data/
 
 export const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -y --no-install-recommends';
 
-/** @param replicas of the service `clock`. */
-export async function bootDockerServer(ethernet: Ethernet, replicas: number): Promise<Container> {
+/**
+ * @param replicas of the service `clock`.
+ * @param programs the `usr` of another dockerd and containerd, which replace the installed ones.
+ */
+export async function bootDockerServer(ethernet: Ethernet, replicas: number, programs?: string): Promise<Container> {
   const image = join(ethernet.folder, 'ubuntu.tar');
   await writeUbuntuRootfs(image);
   const server = await ethernet.bootContainer();
   server.give(buildPackage(), 'skein.deb');
   server.give(image, 'ubuntu.tar');
+  if (programs) await server.run(`cp -a --remove-destination '${programs}/bin' '${programs}/sbin' /usr`);
   await server.run(`set -e
     mkdir -p /etc/docker
     echo '{"labels": ["disk=ssd"], "log-opts": {"max-size": "1m"}, "metrics-addr": "127.0.0.1:9323", "experimental": true}' >/etc/docker/daemon.json
@@ -26,7 +30,7 @@ export async function bootDockerServer(ethernet: Ethernet, replicas: number): Pr
     docker swarm init --advertise-addr ${server.address}
     docker network create --driver overlay net
     docker service create --detach --no-resolve-image --name clock --network net --replicas ${replicas} \\
-      --hostname '{{.Task.Slot}}' --mount source=data,target=/data ubuntu sh -c '${clock}'
+      --label skein.volumes=share --hostname '{{.Task.Slot}}' --mount source=data,target=/data ubuntu sh -c '${clock}'
     ${apt} install /tmp/share/skein.deb`);
   await untilClocksRun(server, replicas);
   return server;
