@@ -17,6 +17,7 @@ import {
   SecretReferenceSchema,
   UpdateStatus_UpdateState as State,
   TaskState,
+  UnfitnessSchema,
   UpdateConfigSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { adoptDefaultsOf, serviceSpec, setImage, TestCluster, withoutFeatures } from '../testing/cluster.ts';
@@ -336,6 +337,38 @@ for (const [name, release, change] of [
     assert.equal(s.cluster.tasks(s.id).find(({ id }) => id === old)?.desiredState, TaskState.SHUTDOWN);
     s.cluster.run(5_000);
   });
+
+const limitMemory: Change = ({ task }) =>
+  Object.assign(task ?? {}, { resources: create(ResourceRequirementsSchema, { limits: { memoryBytes: 1n << 27n } }) });
+const limitPids: Change = ({ task }) => Object.assign(containerOf(task), { pidsLimit: 20n });
+
+for (const global of [false, true])
+  for (const [name, image, change, stops] of [
+    ['a limit of memory', 'web:1', limitMemory, true],
+    ['a limit of processes', 'web:1', limitPids, true],
+    ['a limit and an image', 'web:2', limitPids, false],
+    ['a variable', 'web:1', (({ task }) => containerOf(task).env.push('A=1')) as Change, false],
+  ] as const)
+    test(`where no node can start tasks, ${name} ${stops ? 'stops a' : 'stops no'} task${global ? ' of a global service' : ''}`, async () => {
+      await using s = scene({ global });
+      const setUnfit = (subject?: string) => {
+        const unfit = subject ? create(UnfitnessSchema, { subject }) : undefined;
+        for (const id of ['n1', 'n2', 'n3'])
+          s.cluster.changeNode(id, ({ status }) => Object.assign(status ?? {}, { unfit }));
+        s.cluster.fetches = () => (subject ? { state: Fetch.FAILED, text: subject } : ready);
+      };
+      const count = s.images().length;
+      setUnfit('it has no threads left');
+      s.deploy(image, change);
+      s.cluster.run(10_000);
+      assert.deepEqual(
+        [s.images().length, s.status().state],
+        stops ? [count - 1, State.UPDATING] : [count, State.PAUSED],
+      );
+      setUnfit();
+      s.cluster.run(20_000);
+      assert.deepEqual([s.images().length, s.status().state], [count, stops ? State.COMPLETED : State.PAUSED]);
+    });
 
 test('nodes that take no orders are updated as with Docker', async () => {
   await using s = scene();

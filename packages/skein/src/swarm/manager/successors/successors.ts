@@ -1,6 +1,7 @@
 import { type Clock, hasFeature } from '../../../base/index.ts';
 import { ImageReport_State as State } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { AddressBook, type Quarantine } from '../allocator/index.ts';
@@ -86,6 +87,7 @@ export class Successors {
     const place = kept && 'node' in kept ? kept : forecast(question, nodes, isUsable);
     plan.next = 'node' in place ? { ...successorOf(question), preparedNode: place.node.id } : undefined;
     if ('reason' in place) {
+      if (mayCureNode(tx, service, old)) return { is: 'ready' };
       const isUnsettled = planned.length > 0 || nodes.some(isOnItsWayBack) || unheardNodes(tx).length > 0;
       return (
         failure ?? this.#stuck(plan, place.reason, isUnsettled ? patienceMs.unsettled : leaves ? 0 : patienceMs.calm)
@@ -100,6 +102,7 @@ export class Successors {
     const node = tx.get('node', nodeId);
     if (!this.#guards(tx, stored, old) || !node || !hasFeature(node, 'image-orders')) return { is: 'ready' };
     const service = templateOf(stored, old);
+    if (nodeId === old.nodeId && mayCureNode(tx, service, old)) return { is: 'ready' };
     this.#planOf(service, old);
     const { state, text, placedAt } = this.#orders.ask(nodeId, service);
     const name = nodeName(tx, nodeId);
@@ -157,6 +160,21 @@ const slotOf = ({ serviceId, slot, nodeId }: Task): string => `${serviceId} ${sl
 
 const mountsVolumes = (tx: ReadTransaction, service: Service, { slot }: Task): boolean =>
   volumesOf(tx, { service, slot, spec: service.spec?.task }).length > 0;
+
+/**
+ * A task can take so much memory or so many threads that its node starts no other. The doctor then advises a limit,
+ * whose update has to stop the task first. The node has the image, unless the update changes that too.
+ */
+function mayCureNode(tx: ReadTransaction, { spec }: Service, old: Task): boolean {
+  if (!tx.get('node', old.nodeId)?.status?.unfit) return false;
+  const [before, after] = [demandsOf(old.spec), demandsOf(spec?.task)];
+  return before.image === after.image && (before.memory !== after.memory || before.pids !== after.pids);
+}
+
+function demandsOf(spec: TaskSpec | undefined): { image: string; memory: bigint; pids: bigint } {
+  const { image = '', pidsLimit = 0n } = spec?.runtime.case === 'container' ? spec.runtime.value : {};
+  return { image, memory: spec?.resources?.limits?.memoryBytes ?? 0n, pids: pidsLimit };
+}
 
 function isOnItsWayBack(node: Node): boolean {
   const state = node.status?.state;
