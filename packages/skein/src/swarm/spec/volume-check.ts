@@ -44,8 +44,12 @@ export function checkCopy(expected: Expected, facts: CopyFacts, newData: string)
     const mayCreate = !isOvertaken && (need === Need.EMPTY || (need === Need.ANY && !isKnown));
     return mayCreate ? { identity: { data: data || newData, generation } } : lost('is missing');
   }
-  if (isNews && data !== '' && (need === Need.CHOSEN || need === Need.EMPTY))
-    return { identity: { data, generation }, setsAside: need === Need.EMPTY && identity !== undefined };
+  if (isNews && data !== '' && (need === Need.CHOSEN || need === Need.EMPTY)) {
+    const setsAside = need === Need.EMPTY && identity !== undefined;
+    // Without the owner, a restored store could not tell whose data this is.
+    const owner = !setsAside && identity?.data === data && identity.owner;
+    return { identity: { data, generation, ...(owner && { owner }) }, setsAside };
+  }
   if (!identity && data !== '' && need === Need.CREATED && !isOvertaken) return { identity: { data, generation } };
   if (identity?.successor) return { fault: 'replaced', text: `was replaced by a copy on ${identity.successor.node}` };
   if (data === '') return { identity: identity ?? { data: newData, generation: Math.max(generation, 1) } };

@@ -26,6 +26,8 @@ const fixedSeeds = [
   1511205642,
   // A node goes off after `assign --empty` is stored, and before it has forgotten its missing disk.
   297228988,
+  // A move follows `assign` at once. Then a backup from before the service is restored, and the copy's node falls silent.
+  790652469,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {
