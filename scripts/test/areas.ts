@@ -69,7 +69,7 @@ export const areas: Readonly<Record<string, Area>> = {
   tasks: {
     sources: skein(`tasks/ swarm/agent/ swarm/spec/ swarm/template/ swarm/manager/ cli/commands/service/`),
     tests: words(`core/lifecycle core/swarm core/compose-project core/plugins dockerd/clients dockerd/compose-runs
-      core/shared-pulls core/image-first vm/cluster-reboot
+      core/shared-pulls core/image-first vm/cluster-reboot vm/failures
       dockerd/interop- faults/application faults/backups-guide faults/database faults/dead-daemon faults/leftovers
       faults/managers faults/many-containers faults/nemesis. faults/real-stack faults/state failures/healthy failures/tasks
       faults/waiting faults/https upgrade/defaults upgrade/from-`),
