@@ -203,10 +203,15 @@ export function remarkOf(
   const left = claims
     .ofSlot(serviceName(slot.service), slot.slot)
     .filter((claim) => claim.state !== State.GIVEN_UP && claim.nodeId !== nodeId && written.includes(claim.volume));
+  // The new name also ends the doctor's warning about the copy, which may have the only real data.
+  const renamed = expected.filter(
+    ({ volume, need }) => need === Need.EMPTY && claimsOn(tx, volume, nodeId).some(({ state }) => state === State.LEFT),
+  );
   const isKnown = (volume: string, id: string): boolean =>
     inventories.has(id) || claims.ofVolume(volume).some((claim) => claim.nodeId === id);
   const remarks = [
     ...left.map((old) => `the old ${old.volume} is on ${nodeName(tx, old.nodeId)}`),
+    ...renamed.map(({ volume }) => `the old ${volume} stays on ${nodeName(tx, nodeId)} as ${volume}.replaced-ID`),
     ...expected.flatMap(({ volume, beside }) =>
       beside.map(
         (id) =>

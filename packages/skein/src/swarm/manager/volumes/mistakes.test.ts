@@ -203,6 +203,31 @@ test('a failover sets a stale copy aside, and calls the copy with the data left'
   );
 });
 
+test('a reset after a failover keeps the copy that was left, and says where', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  swarm.setActive('n2');
+  await swarm.pass(restartTicks);
+  const old = swarm.nodes.get('n1').read('data');
+  swarm.control.removeService(swarm.id());
+  await swarm.pass(6);
+  swarm.ledger.giveUp('data');
+  swarm.nodes.get('n2').remove('data');
+  swarm.setActive('n1');
+  // These nodes' reports replace a remark, which the dispatcher would keep.
+  const states = new Set<string>();
+  swarm.store.watch(() => {
+    for (const { nodeId, status } of swarm.tasks())
+      states.add(`${nodeId} ${TaskState[status?.state ?? 0]} ${status?.err}`);
+  });
+  await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' }));
+  assert.deepEqual(
+    [...states].filter((state) => state.includes('ASSIGNED')),
+    ['n1 ASSIGNED runs on a new volume: the old data stays on host-n1 as data.replaced-ID'],
+  );
+  const [, kept] = [...swarm.nodes.get('n1').volumes].find(([name]) => name.startsWith('data.replaced-')) ?? [];
+  assert.deepEqual(kept?.writes, old);
+});
+
 test('replicas and a reader that fail over to one node get the same new volume', async () => {
   await using swarm = await Swarm.with({ policy: 'follow', replicas: 2 });
   await swarm.deploy(withVolumes('reader', ['data'], { policy: 'follow', mount: { readOnly: true } }));

@@ -28,6 +28,8 @@ const fixedSeeds = [
   297228988,
   // A move follows `assign` at once. Then a backup from before the service is restored, and the copy's node falls silent.
   790652469,
+  // After a failover, the user resets the database, and it returns to the node with the copy that it had left.
+  790652651,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {
