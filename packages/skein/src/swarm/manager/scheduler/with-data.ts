@@ -9,7 +9,7 @@ import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts'
 import { donorOf } from '../volumes/adoption.ts';
 import { Undecided } from '../volumes/cases.ts';
 import { claimsIn, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../volumes/claims.ts';
-import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
+import { asksToFollow, dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { disagreementOf } from '../volumes/disagreement.ts';
 import { doubtOf } from '../volumes/doubts.ts';
 import { expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
@@ -173,8 +173,12 @@ export class DataPlacement {
         this.#context,
       );
     };
-    const conflict = follows ? undefined : conflictOf(tx, slot, firm);
-    if (conflict) return { reason: conflict };
+    const written = dataOf(tx, slot).flatMap(({ volume, role }) => (role === Role.WRITER ? volume : []));
+    const own = firm.filter(({ volume }) => written.includes(volume));
+    // While each volume's node can run the task, `follow` is no reason to leave one of them behind.
+    const needsAll = (): boolean => asksToFollow(slot.service) && own.every((home) => 'load' in among([home]));
+    const conflict = conflictOf(tx, slot, follows ? own : firm);
+    if (conflict && (!follows || needsAll())) return { reason: conflict };
     for (const homes of follows ? [all, firm, firm.slice(0, 1)] : [all, firm]) {
       const choice = among(homes);
       if ('load' in choice) return choice;

@@ -32,6 +32,10 @@ export const shares = ({ spec }: Service): boolean => volumePolicyOf(spec?.annot
 export const policyOf = (tx: ReadTransaction, { spec }: Service): VolumePolicy =>
   volumePolicyOf(spec?.annotations?.labels, hasDefault(tx, 'volumes'));
 
+/** @returns false if the service only follows because its swarm has older defaults. */
+export const asksToFollow = ({ spec }: Service): boolean =>
+  volumePolicyOf(spec?.annotations?.labels, true) === 'follow';
+
 /** Tasks of other modes stay on their node anyway. */
 export const isMovable = ({ spec }: Service): boolean =>
   spec?.mode.case === 'replicated' || spec?.mode.case === 'replicatedJob';

@@ -7,7 +7,7 @@ import { TaskState, UpdateConfig_UpdateOrder, UpdateConfigSchema } from '../../.
 import { setImage } from '../testing/cluster.ts';
 import { restartTicks, Swarm, signal } from '../testing/database-swarm.ts';
 import { emptyDisk } from '../testing/volume-nodes.ts';
-import { type Change, constrain, label, withVolumes } from '../testing/volume-specs.ts';
+import { type Change, constrain, label, type Options, withVolumes } from '../testing/volume-specs.ts';
 import { changeClaims, claimsIn, movesIn, Need, State } from './claims.ts';
 
 const asJob: Change = (spec) => {
@@ -226,6 +226,38 @@ test('a reset after a failover keeps the copy that was left, and says where', as
   );
   const [, kept] = [...swarm.nodes.get('n1').volumes].find(([name]) => name.startsWith('data.replaced-')) ?? [];
   assert.deepEqual(kept?.writes, old);
+});
+
+/** `db` had the volume `log` on n1, has failed over to n2 without it, and mounts it again. */
+async function splitVolumes(swarm: Swarm, options: Options): Promise<void> {
+  const mount = async (...volumes: string[]): Promise<void> => {
+    swarm.update(swarm.id(), (spec) => Object.assign(spec, withVolumes('db', volumes, options)));
+    await swarm.pass(restartTicks);
+  };
+  await mount('data', 'log');
+  await mount('data');
+  // The ledger does not know the limit of older defaults.
+  if (!options.policy) swarm.ledger.giveUp('log');
+  swarm.setActive('n2');
+  await swarm.pass(restartTicks);
+  swarm.setActive('n1', 'n2');
+  await mount('data', 'log');
+}
+
+test('with follow, a task whose volumes are on two nodes waits while both could run it', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  await splitVolumes(swarm, { policy: 'follow' });
+  assert.match(swarm.ps(), /PENDING volume data is on host-n2 and volume log is on host-n1: bring them together/);
+  swarm.setActive('n2');
+  await swarm.pass(restartTicks);
+  assert.equal(swarm.ps(), 'n2 RUNNING');
+});
+
+test('without a label, a swarm with older defaults starts such a task', async () => {
+  await using swarm = await Swarm.with();
+  swarm.volumes.setDefault('follow');
+  await splitVolumes(swarm, {});
+  assert.equal(swarm.ps(), 'n2 RUNNING');
 });
 
 test('replicas and a reader that fail over to one node get the same new volume', async () => {

@@ -30,6 +30,8 @@ const fixedSeeds = [
   790652469,
   // After a failover, the user resets the database, and it returns to the node with the copy that it had left.
   790652651,
+  // After a restore, a move and `assign` put the two volumes of a slot with `follow` on different nodes.
+  790654123,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {
