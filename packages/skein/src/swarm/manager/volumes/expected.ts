@@ -137,8 +137,14 @@ const copyFor = decision<CopyFacts, Copy>(
     'the slot returns to its own copy': ({ used, former }) =>
       used && used === former && { ...sameAs(used), beside: [] },
     // Tasks that go to one node together have to agree on their new copy.
-    'another task is about to create it': ({ ordered, used, identity }) =>
-      ordered && !used && ordered.generation >= lastGeneration(identity) && sameAs(ordered),
+    'another task is about to create it': ({ ordered, used, identity, former, beside }) =>
+      ordered &&
+      !used &&
+      ordered.generation >= lastGeneration(identity) && {
+        ...sameAs(ordered),
+        // The other task may know where the data is, and so name no node. A slot without a claim needs that warning.
+        ...(!former && ordered.need === Need.EMPTY && { beside: beside() }),
+      },
     // The new generation is a trace on the disk, for a restored store that has forgotten the failover.
     'a writer fails over to a valid copy': ({ role, former, identity, isReplaced, used, generation }) =>
       role === Role.WRITER &&

@@ -32,6 +32,8 @@ const fixedSeeds = [
   790652651,
   // After a restore, a move and `assign` put the two volumes of a slot with `follow` on different nodes.
   790654123,
+  // A new replica joins the new volume of another one that fails over.
+  1847828181,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {
