@@ -67,7 +67,8 @@ test('a laptop has the cluster, not one server', async (t) => {
     assert.match(await must('compose -f other.yml ps'), /shop_app\.1 .* Running .*shop_db\.1 .* Running/s);
     assert.match(await must('compose -p shop logs'), /\| app runs\n.*\| db runs\n$/s);
     assert.match(await must('compose -f other.yml logs -n 1 db'), /^shop_db\S+ +\| db runs\n$/);
-    assert.match((await run('logs db')).said, /Use: skein service logs shop_db/);
+    // "db" would also match one container's ID in 256.
+    assert.match((await run('logs app')).said, /Use: skein service logs shop_app/);
     await must('compose -f other.yml down');
     assert.equal(readFileSync(join(cwd, 'order'), 'utf8'), 'app\ndb\n');
   });

@@ -8,7 +8,7 @@ services:
   proxy:
     image: web:1
     ports: ["8105:80"]
-    networks: { edge: { ipv4_address: 172.28.5.10, ipv6_address: "fd00:5::10" }, private: {} }
+    networks: { edge: { ipv4_address: 10.28.5.10, ipv6_address: "fd00:5::10" }, private: {} }
     configs: [{ source: proxy, target: /etc/nginx/nginx.conf }]
     links: ["wiki:documentation"]
     depends_on: [wiki, tickets]
@@ -27,7 +27,7 @@ networks:
   edge:
     enable_ipv6: true
     driver_opts: { com.docker.network.bridge.name: gateway-edge, com.docker.network.driver.mtu: "1400" }
-    ipam: { config: [{ subnet: 172.28.5.0/24, gateway: 172.28.5.1 }, { subnet: "fd00:5::/64" }] }
+    ipam: { config: [{ subnet: 10.28.5.0/24, gateway: 10.28.5.1 }, { subnet: "fd00:5::/64" }] }
   private: { internal: true }
 configs:
   proxy:

@@ -47,7 +47,7 @@ const stacks: Readonly<Record<string, readonly Check[]>> = {
     ['wget -qO- --header "Host: wiki.example.test" http://127.0.0.1:8105/', /^wiki\.example\.test$/],
     ['wget -qO- --header "Host: tickets.example.test" http://[::1]:8105/', /^tickets$/],
     ['docker-compose exec -T tickets wget -qO- --header "Host: wiki.example.test" http://[fd00:5::10]/', /^wiki\./],
-    ['docker-compose exec -T proxy ip -o address | grep 172.28.5.10/24 | wc -l', /^1$/],
+    ['docker-compose exec -T proxy ip -o address | grep 10.28.5.10/24 | wc -l', /^1$/],
   ],
   jobs: [
     ['wget -qO- http://127.0.0.1:8106/schema', /^version 7$/],

@@ -139,7 +139,7 @@ export const run = part('standalone containers work with the docker command', as
   });
 
   await context.test('user-defined bridges have names; host and none work', async () => {
-    await docker('node1', 'network', 'create', '--subnet', '172.29.0.0/24', 'local');
+    await docker('node1', 'network', 'create', '--subnet', '10.29.0.0/24', 'local');
     await docker(
       'node1',
       'run',
@@ -149,13 +149,13 @@ export const run = part('standalone containers work with the docker command', as
       '--network',
       'local',
       '--ip',
-      '172.29.0.9',
+      '10.29.0.9',
       'ubuntu',
       'sleep',
       '1000',
     );
     const ping = await docker('node1', 'run', '--rm', '--network', 'local', 'ubuntu', 'ping', '-c1', '-W2', 'db');
-    assert.match(ping, /172\.29\.0\.9[\s\S]* 0% packet loss/);
+    assert.match(ping, /10\.29\.0\.9[\s\S]* 0% packet loss/);
     assert.match(await refused('node1', 'network', 'rm', 'local'), /has active endpoints/);
     await docker('node1', 'rm', '-f', 'db');
     await docker('node1', 'network', 'rm', 'local');
