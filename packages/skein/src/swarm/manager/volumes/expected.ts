@@ -199,7 +199,7 @@ function besideOf({ tx, inventories }: Situation, volume: string, nodeId: string
 
 /** @returns '' unless the slot has left data on another node, or gets a new volume beside another of that name. */
 export function remarkOf(
-  { tx, inventories }: Situation,
+  { tx, inventories, placed }: Situation,
   slot: SlotSpec,
   nodeId: string,
   expected: readonly ExpectedVolume[],
@@ -209,6 +209,12 @@ export function remarkOf(
   const left = claims
     .ofSlot(serviceName(slot.service), slot.slot)
     .filter((claim) => claim.state !== State.GIVEN_UP && claim.nodeId !== nodeId && written.includes(claim.volume));
+  // A task of the slot that has not started yet has no claim, but may write before this one replaces it.
+  const starting = written.flatMap((volume) =>
+    placed(volume)
+      .filter((user) => isSlot(user, slot) && isWriter(user) && user.kind === Kind.LOCAL && user.nodeId !== nodeId)
+      .map((user) => ({ volume, nodeId: user.nodeId })),
+  );
   // The new name also ends the doctor's warning about the copy, which may have the only real data.
   const renamed = expected.filter(
     ({ volume, need }) => need === Need.EMPTY && claimsOn(tx, volume, nodeId).some(({ state }) => state === State.LEFT),
@@ -216,7 +222,7 @@ export function remarkOf(
   const isKnown = (volume: string, id: string): boolean =>
     inventories.has(id) || claims.ofVolume(volume).some((claim) => claim.nodeId === id);
   const remarks = [
-    ...left.map((old) => `the old ${old.volume} is on ${nodeName(tx, old.nodeId)}`),
+    ...new Set([...left, ...starting].map((old) => `the old ${old.volume} is on ${nodeName(tx, old.nodeId)}`)),
     ...renamed.map(({ volume }) => `the old ${volume} stays on ${nodeName(tx, nodeId)} as ${volume}.replaced-ID`),
     ...expected.flatMap(({ volume, beside }) =>
       beside.map(

@@ -34,6 +34,8 @@ const fixedSeeds = [
   790654123,
   // A new replica joins the new volume of another one that fails over.
   1847828181,
+  // An update places a task on another node while its predecessor is failing over.
+  425394711,
 ];
 
 async function play(seed: number, tally: Tally): Promise<void> {
