@@ -29,7 +29,12 @@ export function formerNames(world: World): Rule {
         for (const other of world.hosts.filter((each) => each !== host && reportOf(each))) {
           // A suspect keeps its records.
           const peers = reportOf(host)?.peers.filter(({ state }) => state === 'alive' || state === 'suspect') ?? [];
-          const addresses = peers.filter(({ name }) => owners.get(name) === other).map(({ address }) => address);
+          // Nobody answers at a former address. The failure detector ends the names there, as `wrongPeers` checks.
+          const addresses = peers
+            .filter(
+              ({ name, address }) => owners.get(name) === other && address.startsWith(`${other.machine.address}:`),
+            )
+            .map(({ address }) => address);
           const isShared = addresses.some((shared) => peers.filter(({ address }) => address === shared).length > 1);
           // Later seconds are checked, but would be cases only in name.
           if (!isShared && (lastOut.get(other) ?? 0) < world.now - 6 * limitMs) continue;
