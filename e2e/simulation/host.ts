@@ -97,6 +97,19 @@ export class Host {
       .reduce((sum, { from, until }) => sum + Math.min(until, now) - from + 1, 0);
   }
 
+  /** @returns how long the host itself was lost. Outages that overlap count once, as the other hosts see them. */
+  lostMs(withinMs: number): number {
+    const { now } = this.#world.scheduler;
+    let [sum, counted] = [0, -1];
+    for (const { kind, from, until } of this.#troubles) {
+      const end = Math.min(until, now);
+      if (kind !== 'host' || until < now - withinMs || end <= counted) continue;
+      sum += end - Math.max(from - 1, counted);
+      counted = end;
+    }
+    return sum;
+  }
+
   hasFault(withinMs: number): boolean {
     return this.troubledMs(withinMs, ...faultKinds) > 0;
   }

@@ -54,7 +54,7 @@ export function reach(world: World): Rule {
       const { kernel, state } = other.container;
       // An outage that was over when the task started has given nobody time to notice this one.
       const withinMs = Math.min(detectionMs + awayMs, world.now - other.startedAt);
-      const lostMs = world.hostOf(kernel).troubledMs(withinMs, 'host');
+      const lostMs = world.hostOf(kernel).lostMs(withinMs);
       return lostMs > 0 ? lostMs <= detectionMs + awayMs : state === 'exited' && awayMs > 0;
     };
     const awaits = addresses.length > 0 && wasOut(server, detectionMs + awayMs) && addresses.every(isUnnoticed);
