@@ -41,6 +41,7 @@ export class MovingCluster extends TestCluster {
   readonly #closed = new AbortController();
   readonly signal = this.#closed.signal;
   readonly #actions = new Set<Promise<unknown>>();
+  #restarted = Promise.resolve();
   #writes = 0;
 
   /** @returns a cluster in which the service has written to its volumes on n1. */
@@ -73,10 +74,14 @@ export class MovingCluster extends TestCluster {
     await super[Symbol.asyncDispose]();
   }
 
-  override async restartLoops(): Promise<void> {
-    this.#drainer?.[Symbol.dispose]();
-    await super.restartLoops();
-    this.#drainer = new Drainer({ ...this.#options, clock: this.clock }, this.volumes, this.successors);
+  /** Restarts take turns. Two at once would both start loops, and one store would have two leaders. */
+  override restartLoops(): Promise<void> {
+    this.#restarted = this.#restarted.then(async () => {
+      this.#drainer?.[Symbol.dispose]();
+      await super.restartLoops();
+      this.#drainer = new Drainer({ ...this.#options, clock: this.clock }, this.volumes, this.successors);
+    });
+    return this.#restarted;
   }
 
   get moves(): readonly VolumeMove[] {

@@ -223,6 +223,13 @@ test('no write is lost in a seeded series of moves with several faults each', as
   );
 });
 
+test('a move survives two crashes of the leader at one point', async () => {
+  await using cluster = await MovingCluster.with(database());
+  const crash = [allPoints.indexOf('a container has stopped'), 'the leader crashes'] as const;
+  await moveWith(cluster, 'n2', [crash, crash]);
+  assert.equal(Phase[cluster.move.phase], 'DONE');
+});
+
 test('a service with the policy follow waits for its move, too', async () => {
   await using cluster = await afterOneMove('follow');
   await moveWith(cluster, 'n1', [[allPoints.indexOf('last round is on the disk'), 'the target is cut off']]);
