@@ -11,9 +11,9 @@ import { givenUpBy, isDown } from './grace.ts';
 export function images(world: World): Rule {
   function judge(tx: ReadTransaction, old: Task, next: Task): void {
     const move = next.serviceAnnotations?.name === 'db' ? movesIn(tx).find(isUnderWay) : undefined;
-    // A drain also stops a task that no other node can run, as while its volume has not moved yet. Then the task's own host counts.
+    // A drain also stops a task that no other node can run, as Docker's does. Its successor then has no node to judge.
     const isDrained = tx.get('node', old.nodeId)?.spec?.availability === NodeSpec_Availability.DRAIN;
-    const nodeId = next.preparedNode || (!isDrained && move?.to) || old.nodeId;
+    const nodeId = next.preparedNode || (isDrained ? tx.get('task', next.id)?.nodeId : (move?.to ?? old.nodeId));
     const [host, { image }] = [world.hosts.find((each) => each.nodeId === nodeId), containerOf(next.spec)];
     const name = `${old.serviceAnnotations?.name}.${old.slot}.${old.id}`;
     if (host)
