@@ -77,6 +77,25 @@ test("a node resumes only its own place, and new tasks wait for the leader's key
   await cluster.joined(AbortSignal.timeout(5_000), { needsLeader: true });
 });
 
+test('a question about a host waits for the gossip, so that a starting leader gives no host up', async () => {
+  await using cluster = clusterWith({
+    setEncryptionKeys: async () => undefined,
+    underlayOf: () => partOf<NetworkNamespace>({}),
+    joinCluster: async () => [],
+    setWireguard: async () => undefined,
+    leaveCluster: async () => undefined,
+  });
+  // No daemon listens there, but the kernel refuses the connection.
+  const neighbour = '127.46.0.2';
+  const beforeStart = cluster.view.answers(neighbour);
+  await cluster.setKeys(keys);
+  assert.equal(await beforeStart, true);
+  await cluster.leave();
+  const afterEnd = cluster.view.answers(neighbour);
+  await cluster.setKeys(keys);
+  assert.equal(await afterEnd, true);
+});
+
 test('a task that waits for the gossip learns that the tunnel cannot be created', async () => {
   const failure = new Error('WireGuard cannot use UDP 4789');
   await using cluster = clusterWith({

@@ -100,9 +100,18 @@ export class ClusterView {
     return dialTcpIn(underlay, { address, port: gossipPort });
   }
 
-  /** @returns whether the host answers a connection, even if it refuses it. Never rejects. */
+  /**
+   * Waits while this host has no gossip to ask with. A timeout would count as silence, and a leader that has just started
+   * would replace the databases of a host that still runs them.
+   * @returns whether the host answers a connection, even if it refuses it. Never rejects.
+   */
   async answers(address: string): Promise<boolean> {
-    return (await this.#gossips.current?.hostAnswers(address)) ?? false;
+    for (;;) {
+      const gossip = await this.#gossips.whenCurrent();
+      if (await gossip.hostAnswers(address)) return true;
+      // A gossip that was closed meanwhile could not hear the answer.
+      if (gossip === this.#gossips.current) return false;
+    }
   }
 
   /** A node that was removed is cut off from the tunnel, and cannot tell the gossip that it leaves. */

@@ -8,12 +8,28 @@ const maxPeerHosts = 16;
 
 /** This host's running gossip. There is a second one while the gossip moves to another path. */
 export class Gossips {
-  /** The one that has this host's records. */
-  current: NetworkDB | undefined;
+  #current: NetworkDB | undefined;
+  #next = Promise.withResolvers<NetworkDB>();
   /** By `nameOf`. */
   readonly #running = new Map<string, NetworkDB>();
   /** BOUNDED by the one manager of this host. */
   readonly #lossListeners = new Set<() => void>();
+
+  /** The one that has this host's records. */
+  get current(): NetworkDB | undefined {
+    return this.#current;
+  }
+
+  set current(gossip: NetworkDB) {
+    this.#current = gossip;
+    this.#next.resolve(gossip);
+    this.#next = Promise.withResolvers();
+  }
+
+  /** @returns the current gossip, as soon as there is one. After the last one, it never resolves. */
+  async whenCurrent(): Promise<NetworkDB> {
+    return this.#current ?? (await this.#next.promise);
+  }
 
   on(path: Path): NetworkDB | undefined {
     return this.#running.get(nameOf(path));
@@ -66,7 +82,7 @@ export class Gossips {
     const taken = new AsyncDisposableStack();
     for (const gossip of this.#running.values()) taken.use(gossip);
     this.#running.clear();
-    this.current = undefined;
+    this.#current = undefined;
     return taken;
   }
 }
