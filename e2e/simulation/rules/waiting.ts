@@ -11,6 +11,8 @@ import { isDown } from './grace.ts';
 const names = ['steady', 'web', 'db', 'cache', 'ledger'];
 /** The leader's word reaches a node within the first time. After a fault, a node may need the second for a new session. */
 const [newsMs, sessionMs] = [2_000, 20_000];
+/** A daemon writes a message from the leader to its tables within this time. */
+const tablesMs = 100;
 /** Five seconds less than the default. */
 const waitMs = 25_000;
 const unheard = 'the client or the leader had a fault, so the client may not have heard';
@@ -24,7 +26,8 @@ const clientsOf = (world: World): Container[] =>
 
 /** A message from the leader proves that the host has a session, until the next fault. */
 function canHear(world: World, host: Host): boolean {
-  const quietMs = Math.max(newsMs, Math.min(sessionMs, world.now - host.kernel.listedAt - 1));
+  const ageMs = world.now - host.kernel.listedAt;
+  const quietMs = ageMs < tablesMs ? sessionMs : Math.max(newsMs, Math.min(sessionMs, ageMs - 1));
   const isLed = world.leader?.hasFault(quietMs) === false && world.leaderSince < world.now - quietMs;
   return isLed && !host.hasFault(quietMs) && !world.lacksQuorum(newsMs);
 }
