@@ -28,8 +28,10 @@ export function givenUpBy({ table, object, previous }: StoreEvent): Task | undef
 }
 
 /** @returns why the leader may get no answer from a host. */
-function whyUnreachable({ committer: leader }: World, host: Host): Finding {
+function whyUnreachable({ committer: leader }: World, host: Host, node: Node | undefined): Finding {
   if (host.troubledMs(windowMs, 'host') > 0) return 'its host is off, or has a new address';
+  if (node && node.status?.addr !== host.machine.address && host.troubledMs(windowMs, 'away', 'restart') > 0)
+    return 'its daemon is away, and has not told its new address';
   if (host.troubledMs(windowMs, 'left') > 0) return 'it leaves';
   if (host.troubledMs(windowMs, 'network', 'wire') > 1_500) return 'its wires are damaged for over 1.5 s';
   return leader && leader.troubledMs(windowMs, 'network', 'host') > 1_500 && 'the leader is cut off';
@@ -60,7 +62,7 @@ function whySilent(world: World, host: Host, node: Node | undefined): Finding {
     return 'it could not start with a full disk, and has not tried again yet';
   const isSlow = [host, world.committer].some((each) => each && each.troubledMs(windowMs, 'slow', 'disk') > 0);
   return (
-    whyUnreachable(world, host) ||
+    whyUnreachable(world, host, node) ||
     (isSlow && 'it or the leader is overloaded, or has a full disk') ||
     whyAstray(world, host)
   );
@@ -111,7 +113,7 @@ export function grace(world: World): Rule {
     const host = world.hosts.find(({ nodeId }) => nodeId === node.id);
     if (host === undefined) return;
     if (isGone(node) && !isGone(before))
-      world.judge('grace', `the leader says that ${host.name} does not answer`, whyUnreachable(world, host));
+      world.judge('grace', `the leader says that ${host.name} does not answer`, whyUnreachable(world, host, node));
     else if (isDown(node) && !isDown(before))
       world.judge('grace', `the leader says that ${host.name} is down`, whySilent(world, host, before));
   }
