@@ -5,7 +5,7 @@ import type { World } from '../world.ts';
 import { livingPeers } from './peers.ts';
 
 /** Two daemons meet within the first time once they can. They have each other's records within the second. */
-const [meetingMs, syncMs] = [15_000, 5_000];
+export const [meetingMs, syncMs] = [15_000, 5_000];
 
 /** One host has a new address, which the other does not know yet. */
 interface Gap {

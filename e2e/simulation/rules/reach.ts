@@ -3,7 +3,7 @@ import type { Host } from '../host.ts';
 import { type Container, deliver, type Kernel } from '../kernel/kernel.ts';
 import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
-import { NewAddresses } from './new-addresses.ts';
+import { NewAddresses, syncMs } from './new-addresses.ts';
 
 /** The gossip finds a lost host within the first time. A suspicion that nobody confirms ends within the second. */
 const [detectionMs, suspicionMs] = [15_000, 30_000];
@@ -30,6 +30,10 @@ interface Pair {
   readonly client: Container;
   readonly server: Container;
   readonly virtualIp: string;
+  /** The client's daemon at the last look, and whether the virtual IP led to this task then. */
+  last?: { readonly daemon: Host['daemon']; readonly isUsed: boolean };
+  /** A new daemon starts from its tables, and they do not contain a last resort that is not in use. */
+  isForgotten?: boolean;
 }
 
 export function reach(world: World): Rule {
@@ -61,6 +65,19 @@ export function reach(world: World): Rule {
     return awaits && "it is a last resort, and the client's daemon cannot know yet that the other tasks have ended";
   }
 
+  function whyForgotten(pair: Pair, addresses: readonly string[]): Finding {
+    const { daemon } = world.hostOf(pair.client.kernel);
+    const isUsed = addresses.includes(pair.server.namespace?.links[0]?.address ?? '');
+    const isNew = daemon !== undefined && daemon !== pair.last?.daemon;
+    pair.isForgotten = !isUsed && (pair.isForgotten || (isNew && pair.last?.isUsed === false));
+    pair.last = { daemon, isUsed };
+    return (
+      pair.isForgotten &&
+      wasOut(pair.server, syncMs) &&
+      "the client's daemon has restarted while the task was an unused last resort, and no keeper is simulated"
+    );
+  }
+
   /** @param kernel the host whose virtual IPs have changed. Without it, a second has passed. */
   function judge(kernel?: Kernel): void {
     const isCase = kernel === undefined && !world.isCalm(detectionMs);
@@ -69,6 +86,7 @@ export function reach(world: World): Rule {
       if (!(serves(client) && serves(server))) pairs.delete(key);
       if (!pairs.has(key) || (kernel && client.kernel !== kernel)) continue;
       const addresses = client.namespace?.virtualIps.get(virtualIp) ?? [];
+      const forgotten = whyForgotten(pair, addresses);
       const isLed = reached(client, server.service, virtualIp).length > 0;
       const isNamed = kernel !== undefined || (client.namespace?.resolve?.(server.service).includes(virtualIp) ?? true);
       if (isLed && isNamed && !isCase) continue;
@@ -76,7 +94,11 @@ export function reach(world: World): Rule {
       const excuse = whyUnwell(near) || whyUnwell(far) || newAddresses.whyApart(near, far);
       const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${addresses.join() || 'no task'}`;
       const text = `${client.kernel.machine.name} has lost ${server.name} on ${server.kernel.machine.name}: ${how}`;
-      world.judge('reach', !(isLed && isNamed) && text, excuse || (!isLed && awaitsDetection(pair, addresses)));
+      world.judge(
+        'reach',
+        !(isLed && isNamed) && text,
+        excuse || (!isLed && (forgotten || awaitsDetection(pair, addresses))),
+      );
     }
   }
 
@@ -98,7 +120,7 @@ export function reach(world: World): Rule {
         for (const service of ['steady', 'db', 'web']) {
           const [virtualIp = ''] = client.namespace?.resolve?.(service) ?? [];
           for (const server of reached(client, service, virtualIp).filter(serves))
-            pairs.set(client.id + server.id, { client, server, virtualIp });
+            if (!pairs.has(client.id + server.id)) pairs.set(client.id + server.id, { client, server, virtualIp });
         }
     },
   };
