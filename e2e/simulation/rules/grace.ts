@@ -14,8 +14,6 @@ import type { Rule, World } from '../world.ts';
 
 /** Three heartbeats. A fault that ended before them does not explain why they are missing. */
 const windowMs = 15_000;
-/** The longest pause between two attempts of a node to start. It is the same as in dockerd. */
-const nextStartMs = 30_000;
 
 export const isDown = (node: Node | undefined): boolean => node?.status?.state === NodeStatus_State.DOWN;
 export const isGone = (node: Node | undefined): boolean => isDown(node) && !node?.status?.hostAnswers;
@@ -58,8 +56,6 @@ function whySilent(world: World, host: Host, node: Node | undefined): Finding {
   const isAnnounced = hadSession || node?.status?.message === 'daemon is restarting';
   const awayMs = host.troubledMs(windowMs, 'away') + restartMs;
   if (awayMs > (isAnnounced && restartMs > 0 ? 110_000 : 8_000)) return 'its daemon is away beyond its grace';
-  if (host.node?.status().localNodeState === 'error' && host.troubledMs(nextStartMs, 'disk') > 0)
-    return 'it could not start with a full disk, and has not tried again yet';
   const isSlow = [host, world.committer].some((each) => each && each.troubledMs(windowMs, 'slow', 'disk') > 0);
   return (
     whyUnreachable(world, host, node) ||
