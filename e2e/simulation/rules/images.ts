@@ -1,19 +1,26 @@
 /** The leader gives up a running task on a living node only when the node of its successor has the image. */
-import type { Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import type { Node, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State, TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
 import { isUnderWay, movesIn } from '../../../packages/skein/src/swarm/manager/volumes/claims.ts';
 import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
 import type { Rule, World } from '../world.ts';
 import { givenUpBy, isDown } from './grace.ts';
 
+const takesTasks = (node: Node | undefined): boolean =>
+  node?.spec?.availability === NodeSpec_Availability.ACTIVE &&
+  node.status?.state === NodeStatus_State.READY &&
+  !node.status.unfit;
+
 export function images(world: World): Rule {
   function judge(tx: ReadTransaction, old: Task, next: Task): void {
     const move = next.serviceAnnotations?.name === 'db' ? movesIn(tx).find(isUnderWay) : undefined;
-    // A drain also stops a task that no other node can run, as Docker's does. Its successor then has no node to judge.
+    // A drain also stops a task that no other node can run, as Docker's does. Its successor then has no node to judge,
+    // although it may prefer the one with the spare image.
     const isDrained = tx.get('node', old.nodeId)?.spec?.availability === NodeSpec_Availability.DRAIN;
-    const nodeId = next.preparedNode || (isDrained ? tx.get('task', next.id)?.nodeId : (move?.to ?? old.nodeId));
+    const prepared = !isDrained || takesTasks(tx.get('node', next.preparedNode)) ? next.preparedNode : '';
+    const nodeId = prepared || (isDrained ? tx.get('task', next.id)?.nodeId : (move?.to ?? old.nodeId));
     const [host, { image }] = [world.hosts.find((each) => each.nodeId === nodeId), containerOf(next.spec)];
     const name = `${old.serviceAnnotations?.name}.${old.slot}.${old.id}`;
     if (host)
