@@ -41,6 +41,8 @@ test('a running swarm changes to WireGuard and back', async (context) => {
   const cluster = swarm?.cluster ?? parts.use(await Cluster.start('wireguard', 2, { managers: 1, image: false }));
   // The doctor rightly finds that an emulated daemon stalls.
   cluster.skipFinalChecks('members');
+  // The server's socket belongs to this process, and closes before the doctor's last look. After five minutes, that is a warning.
+  cluster.skipFinalChecks('listener');
   const run = (host: string, command: string) => cluster.mustAsync(host, command, { timeoutMs });
   const update = (flags: string) => cluster.runAsync('node1', `skein swarm update ${flags}`, { timeoutMs });
   const mustUpdate = (flags: string) => run('node1', `skein swarm update ${flags}`);
