@@ -141,6 +141,14 @@ async function lonePowerCut(world: World): Promise<void> {
   await comeToRest(world);
 }
 
+/** A run could repeat only if its host is lost while it goes on, and bursts seldom meet those seconds. */
+async function cutOffJob(world: World): Promise<void> {
+  await world.until(() => world.running('job').length === 0 && 'no job runs', 61_000);
+  const [job] = world.running('job');
+  if (job) await hit(world, 'partition', world.hostOf(job.kernel), world.dice.between(20_000, 40_000));
+  await comeToRest(world);
+}
+
 /** Gives that many different commands, one after the other. Each has to succeed. */
 async function calm(world: World, user: Commands, count: number): Promise<void> {
   const names = Object.keys(user.all) as Command[];
@@ -203,7 +211,8 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
   const style = styles[world.seed % styles.length] ?? 'calm';
   world.count(`style: ${style}`);
   world.history.note(`the style is "${style}"`);
-  if (style !== 'calm' && style !== 'short faults') await underFaults(world, user, style);
+  const isRough = style !== 'calm' && style !== 'short faults';
+  if (isRough) await underFaults(world, user, style);
   world.isGentle = true;
   if (style === 'short faults') for (const end = world.now + troubleMs; world.now < end;) await shortFault(world, user);
   // Faults may have left damage that only a later command meets.
@@ -211,4 +220,5 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
   // Only a leader that is a minute old replaces the keys at once, while the removed node still asks for them.
   if (world.dice.chance(0.3)) await comeToRest(world, [give(world, user, 'leave and join')]);
   world.isGentle = false;
+  if (isRough && world.dice.chance(0.3)) await cutOffJob(world);
 }
