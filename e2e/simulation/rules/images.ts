@@ -14,6 +14,9 @@ const takesTasks = (node: Node | undefined): boolean =>
   !node.status.unfit;
 
 export function images(world: World): Rule {
+  /** A commit is reported when it is safe. The store may be seconds ahead by then, and have a node that is back. */
+  const reportedDown = new Set<string>();
+
   function judge(tx: ReadTransaction, old: Task, next: Task): void {
     const move = next.serviceAnnotations?.name === 'db' ? movesIn(tx).find(isUnderWay) : undefined;
     // A drain also stops a task that no other node can run, as Docker's does. Its successor then has no node to judge,
@@ -33,7 +36,11 @@ export function images(world: World): Rule {
         table === 'task' && action === 'create' ? (object as Task) : [],
       );
       control.store.view((tx) => {
-        for (const old of events.flatMap((event) => givenUpBy(event) ?? [])) {
+        for (const event of events) {
+          if (event.table === 'node' && isDown(event.object as Node)) reportedDown.add(event.object.id);
+          else if (event.table === 'node') reportedDown.delete(event.object.id);
+          const old = givenUpBy(event);
+          if (old === undefined || reportedDown.has(old.nodeId)) continue;
           const node = tx.get('node', old.nodeId);
           if (old.status?.state !== TaskState.RUNNING || old.jobIteration || !node || isDown(node)) continue;
           const next = created.find(({ serviceId, slot }) => serviceId === old.serviceId && slot === old.slot);
