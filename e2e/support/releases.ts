@@ -12,6 +12,7 @@ export const commits = {
   '0.2.0': 'd81713e',
   '0.3.0': 'e557f58',
   '0.4.0': '13c20e8',
+  '0.5.0': 'a797a0f',
 } as const;
 export type Release = keyof typeof commits;
 

@@ -1,7 +1,6 @@
 /** Two managers of 0.4.0 are upgraded, and one goes back. Connections stay open, and a project keeps its images and data. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster } from '../support/cluster.ts';
 import { commandOf } from '../support/upgrade.ts';
@@ -40,5 +39,5 @@ test('a swarm of 0.4.0 is upgraded', async (context) => {
   await context.test('0.4.0 keeps the grants of the swarm, and admits no key without them', () =>
     rights.afterDowngrade(),
   );
-  if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
+  await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
 });

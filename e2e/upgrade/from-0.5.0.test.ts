@@ -1,0 +1,28 @@
+/** Two managers of 0.5.0 are upgraded, and one goes back. Connections stay open, and a project keeps its images and data. */
+import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { Cluster } from '../support/cluster.ts';
+import { commandOf } from '../support/upgrade.ts';
+import { Project, prepareDowngrade, watchFacts } from '../support/upgrade-next.ts';
+import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
+
+test('a swarm of 0.5.0 is upgraded', async (context) => {
+  await using cluster = await Cluster.start('upgrade-sixth', 2, { skein: commandOf('0.5.0'), managers: 2 });
+  await startWorkload(cluster);
+  const project = new Project(cluster, '0.5.0');
+  const assertKeepsFacts = await watchFacts(cluster);
+  const assertChanges = await watchManagers(cluster, '0.5.0');
+
+  for (const host of ['node1', 'node2'])
+    await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
+
+  await context.test('the facts keep their entries', assertKeepsFacts);
+  await project.deployAgain(context);
+
+  await context.test('node1 goes back as the manual says', async () => {
+    prepareDowngrade(cluster, '0.5.0');
+    await assertChanges('node1', '0.5.0');
+    project.assertHasData();
+  });
+  if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
+});
