@@ -2,7 +2,7 @@
 openapi: 3.1.0
 info:
   title: Skein's own routes
-  version: 0.5.0
+  version: 0.6.0-dev
   description: The daemon serves these routes beside Docker's Engine API, on /run/skein.sock. Later releases may add fields to answers.
   license:
     name: Apache-2.0
