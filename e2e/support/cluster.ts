@@ -25,6 +25,8 @@ const root = resolve(import.meta.dirname, '../..');
 /** The built command that users run. */
 export const skeinBinary = join(root, 'packages/skein/bin/skein');
 const commandTimeoutMs = 120_000;
+/** `docker run` passes SIGTERM on to its container, and so may outlive its timeout. */
+const killSignal = 'SIGKILL';
 const maxBuffer = 64 * 1024 * 1024;
 
 /** The command that drives a node. */
@@ -139,6 +141,7 @@ export class Cluster implements AsyncDisposable {
       encoding: 'utf8',
       env: { ...target.environment, NO_COLOR: '1' },
       timeout: options.timeoutMs ?? commandTimeoutMs,
+      killSignal,
       maxBuffer,
       ...(options.input === undefined ? { stdio: ['ignore', 'pipe', 'pipe'] } : { input: options.input }),
     });
@@ -165,7 +168,7 @@ export class Cluster implements AsyncDisposable {
     const timeout = options.timeoutMs ?? commandTimeoutMs;
     const env = { ...target.environment, NO_COLOR: '1' };
     return new Promise((resolve, reject) => {
-      const child = execFile(file, args, { env, timeout, maxBuffer }, (cause, stdout, stderr) => {
+      const child = execFile(file, args, { env, timeout, killSignal, maxBuffer }, (cause, stdout, stderr) => {
         if (!child.killed && typeof cause?.code !== 'string')
           return resolve({ stdout, stderr, exitCode: child.exitCode ?? 1 });
         const reason = typeof cause?.code === 'string' ? cause.code : `no end within ${timeout} ms`;
