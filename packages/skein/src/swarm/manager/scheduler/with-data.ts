@@ -175,7 +175,7 @@ export class DataPlacement {
     };
     const written = dataOf(tx, slot).flatMap(({ volume, role }) => (role === Role.WRITER ? volume : []));
     const own = firm.filter(({ volume }) => written.includes(volume));
-    // While each volume's node can run the task, `follow` is no reason to leave one of them behind.
+    // The task waits if the node of each volume could run it. Otherwise it fails over.
     const needsAll = (): boolean => asksToFollow(slot.service) && own.every((home) => 'load' in among([home]));
     const conflict = conflictOf(tx, slot, follows ? own : firm);
     if (conflict && (!follows || needsAll())) return { reason: conflict };
