@@ -6,7 +6,6 @@ export const contestants = {
   bare: 'bare host',
   'skein-variant': 'Skein with flags',
   'skein-uncached': 'Skein without the flow cache',
-  'skein-0.2.0': 'Skein 0.2.0',
   'bare-stateful': 'bare host with a firewall',
 } as const;
 export type Contestant = keyof typeof contestants;

@@ -32,7 +32,6 @@ const excess =
   (results) =>
     figure(measure)(results) - figure(base)(results);
 const overBare = (measure: string): Value => ratio(of(measure), of(measure, 'bare'));
-const overRelease = (measure: string): Value => ratio(of(measure), of(measure, 'skein-0.2.0'));
 const uncached = (measure: string): Value => ratio(of(measure, 'skein-uncached'), of(measure, 'bare'));
 const overDocker = (measure: string): Value => ratio(of(measure), of(measure, 'dockerd'));
 
@@ -120,8 +119,6 @@ export const goals: readonly Goal[] = [
   goal('no change possible after the leader’s death', figure('managers.failover'), '≤', 6, 's', 'swarmkit 10–20 s'),
   goal('CPU of an idle manager, Skein ÷ dockerd', overDocker('managers.idle.1'), '≤', 1.7, ''),
   goal('CPU of an idle leader of three, Skein ÷ dockerd', overDocker('managers.idle.3'), '≤', 2.5, ''),
-  goal('CPU of a leader of 500 workers at rest ÷ 0.2.0', overRelease('scale.rest.leader'), '≤', 0.5, ''),
-  goal('sessions back after the leader’s death ÷ 0.2.0', overRelease('scale.reconnect'), '≤', 0.5, ''),
   goal('tasks replaced after the leader’s death', figure('scale.replaced'), '≤', 0, ''),
   goal('skein service ls ÷ an empty script', ratio(of('cli.list'), of('cli.empty')), '≤', 2.6, ''),
   goal(

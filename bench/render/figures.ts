@@ -95,10 +95,7 @@ export function figures(run: Run, picture: string): string {
     measureTable(run, 'markdown', portRows, ['skein', 'bare-stateful']),
     '## Costs',
     layOut('markdown', ['', 'ratio'], ratios),
-    ...scale.flatMap(({ measures }) => [
-      '## Scale',
-      measureTable(run, 'markdown', Object.keys(measures), ['skein', 'skein-0.2.0']),
-    ]),
+    ...scale.flatMap(({ measures }) => ['## Scale', measureTable(run, 'markdown', Object.keys(measures), ['skein'])]),
     ...failures(run),
     '[All measures](../../bench/results/latest.md) name the build, and include the CPU cost of each rate. `bench/results/latest.json` has every value.',
   ].join('\n\n');

@@ -21,7 +21,7 @@ const notMeasured = '–';
 const measures = new Map(sections.flatMap((section) => Object.entries(section.measures)));
 
 /** The ratios of a table: Skein's against those of these that are shown. */
-const divisors = ['dockerd', 'bare', 'bare-stateful', 'skein-0.2.0', 'skein-variant'] as const;
+const divisors = ['dockerd', 'bare', 'bare-stateful', 'skein-variant'] as const;
 
 /** One row for each measure that has values. */
 export function resultTable(run: Run, format: Format): string {

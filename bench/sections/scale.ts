@@ -3,9 +3,6 @@
  * workers run the real agent, but no containers and no gossip. They share the machine with the managers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { releaseAgents } from '../../e2e/support/releases.ts';
-import type { Version } from '../../e2e/support/upgrade.ts';
-import type { Contestant } from '../contestants.ts';
 import { LargeSwarm, type ListedNode, managerHosts } from '../stage/large-swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
@@ -38,29 +35,23 @@ export const scale: Section = {
   },
   async run(bench) {
     await bench.stage.clear();
-    for (const contestant of ['skein', 'skein-0.2.0'] as const)
-      await bench.attempt(`managers of ${contestant}`, () => measure(bench, contestant));
+    await bench.attempt('managers of skein', () => measure(bench));
   },
 };
 
-async function measure(bench: Bench, contestant: Contestant): Promise<void> {
+async function measure(bench: Bench): Promise<void> {
   const { workers, tasks } = bench.options;
   await using swarm = bench.stage.keep(await LargeSwarm.start());
   // The logs go with the hosts, and only they can explain an election or a lost worker.
   using report = new DisposableStack();
   report.defer(() => {
-    for (const warning of swarm.warnings()) bench.say(`${contestant}: ${warning}`);
+    for (const warning of swarm.warnings()) bench.say(warning);
   });
   await swarm.prepare();
-  if (contestant === 'skein') await measureDeployment(bench, swarm);
-  else {
-    // On slow processors, managers of 0.2.0 never finish this deployment. So they take over after it.
-    await swarm.join(workers, releaseAgents());
-    await deploy(swarm, await swarm.leader('node1'), tasks);
-  }
-  await restartManagers(swarm, contestant === 'skein' ? 'current' : '0.2.0');
-  bench.record('scale.workers', contestant, workers);
-  bench.record('scale.tasks', contestant, tasks);
+  await measureDeployment(bench, swarm);
+  await restartManagers(swarm);
+  bench.record('scale.workers', 'skein', workers);
+  bench.record('scale.tasks', 'skein', tasks);
 
   const leader = await swarm.leader('node1');
   const follower = followerOf(leader);
@@ -69,24 +60,24 @@ async function measure(bench: Bench, contestant: Contestant): Promise<void> {
   await sleep(restSeconds * 1000);
   const rested = swarm.cpuSeconds(leader);
   await checkLeads(swarm, leader);
-  bench.record('scale.rest.leader', contestant, ((rested - settled) / restSeconds) * 100);
+  bench.record('scale.rest.leader', 'skein', ((rested - settled) / restSeconds) * 100);
 
   for (const _round of bench.rounds()) {
     const victim = await swarm.leader(follower);
-    await timed(bench, contestant, 'scale.reconnect', () => withNewSessions(swarm, () => swarm.kill(victim)));
+    await timed(bench, 'scale.reconnect', () => withNewSessions(swarm, () => swarm.kill(victim)));
     await sleep(aftermathMs);
     await swarm.restart(victim);
   }
-  if (contestant === 'skein') await recordLosses(bench, swarm, follower);
+  await recordLosses(bench, swarm, follower);
 }
 
 async function measureDeployment(bench: Bench, swarm: LargeSwarm): Promise<void> {
   const { workers, tasks } = bench.options;
-  await timed(bench, 'skein', 'scale.join', () => swarm.join(workers));
+  await timed(bench, 'scale.join', () => swarm.join(workers));
   const leader = await swarm.leader('node1');
   const roles = Object.entries({ leader, follower: followerOf(leader) });
   const before = roles.map(([, host]) => swarm.cpuSeconds(host));
-  await timed(bench, 'skein', 'scale.deploy', () => deploy(swarm, leader, tasks));
+  await timed(bench, 'scale.deploy', () => deploy(swarm, leader, tasks));
   await checkLeads(swarm, leader);
   for (const [index, [role, host]] of roles.entries()) {
     bench.record(`scale.deploy.${role}`, 'skein', ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
@@ -95,10 +86,10 @@ async function measureDeployment(bench: Bench, swarm: LargeSwarm): Promise<void>
 }
 
 /** Restarts the leader last, as in an upgrade. Afterwards, some workers reach the leader through another manager. */
-async function restartManagers(swarm: LargeSwarm, version: Version): Promise<void> {
+async function restartManagers(swarm: LargeSwarm): Promise<void> {
   const leader = await swarm.leader('node1');
-  for (const host of managerHosts) if (host !== leader) await swarm.restart(host, version);
-  await withNewSessions(swarm, () => swarm.restart(leader, version));
+  for (const host of managerHosts) if (host !== leader) await swarm.restart(host);
+  await withNewSessions(swarm, () => swarm.restart(leader));
 }
 
 const followerOf = (leader: string): string => managerHosts.find((host) => host !== leader) ?? '';
@@ -108,12 +99,12 @@ async function checkLeads(swarm: LargeSwarm, leader: string): Promise<void> {
     throw new Error(`${leader} has lost the lead without a fault`);
 }
 
-async function timed(bench: Bench, contestant: Contestant, id: string, action: () => Promise<void>): Promise<void> {
+async function timed(bench: Bench, id: string, action: () => Promise<void>): Promise<void> {
   const begin = performance.now();
   await action();
   const seconds = (performance.now() - begin) / 1000;
-  bench.record(id, contestant, seconds);
-  bench.say(`${contestant}: ${scale.measures[id]?.title}: ${seconds.toFixed(1)} s`);
+  bench.record(id, 'skein', seconds);
+  bench.say(`${scale.measures[id]?.title}: ${seconds.toFixed(1)} s`);
 }
 
 /** Creates one service after the other, as `docker stack deploy` does, and waits until the leader counts all tasks as running. */

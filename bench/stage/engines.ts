@@ -4,7 +4,7 @@ import type { Engine } from '../../e2e/support/engines.ts';
 import type { Contestant } from '../contestants.ts';
 import { enginePath } from './versions.ts';
 
-export type EngineContestant = Exclude<Contestant, 'nomad' | 'bare' | 'bare-stateful' | 'skein-0.2.0'>;
+export type EngineContestant = Exclude<Contestant, 'nomad' | 'bare' | 'bare-stateful'>;
 
 /** How the contestant `skein-variant` differs from Skein. */
 export interface Variant {

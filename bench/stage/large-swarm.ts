@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { callApi } from '../../e2e/support/api.ts';
 import { Cluster, eventually } from '../../e2e/support/cluster.ts';
-import { changeVersion, type Version } from '../../e2e/support/upgrade.ts';
+import { changeVersion } from '../../e2e/support/upgrade.ts';
 import { labName } from './lab-name.ts';
 import { cpuSeconds } from './processes.ts';
 import type { AgentCounts } from './simulated-agents.ts';
@@ -13,7 +13,6 @@ import type { AgentCounts } from './simulated-agents.ts';
 export const managerHosts = ['node1', 'node2', 'node3'] as const;
 /** Each node has an address on the ingress network, and the default one has room for 253. */
 const ingressSubnet = '10.255.0.0/16';
-/** Workers of 0.2.0 open session after session during a large deployment, which then takes minutes. */
 const timeoutMs = 420_000;
 const pollMs = 200;
 
@@ -31,7 +30,6 @@ export class LargeSwarm implements AsyncDisposable {
   /** In memory, because the workers share one thread, which would wait for the disk in place of all of them. */
   readonly #directory = mkdtempSync('/dev/shm/skein-bench-');
   #agents: ChildProcess | undefined;
-  #version: Version = 'current';
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -64,8 +62,9 @@ export class LargeSwarm implements AsyncDisposable {
     await this.call('node1', 'POST', '/networks/create', ingress);
   }
 
-  /** Starts the workers, and waits until each has a session. @param script their program. */
-  async join(count: number, script = join(import.meta.dirname, 'simulated-agents.ts')): Promise<void> {
+  /** Starts the workers, and waits until each has a session. */
+  async join(count: number): Promise<void> {
+    const script = join(import.meta.dirname, 'simulated-agents.ts');
     const { JoinTokens } = await this.call<{ JoinTokens: { Worker: string } }>('node1', 'GET', '/swarm');
     const { lab } = this.#cluster;
     const host = lab.host('outside');
@@ -114,10 +113,9 @@ export class LargeSwarm implements AsyncDisposable {
     return this.#cluster.lab.stopDaemon(host, 'SIGKILL');
   }
 
-  /** Starts a manager again, and waits until all managers are reachable. @param version also for later restarts. */
-  async restart(host: string, version = this.#version): Promise<void> {
-    this.#version = version;
-    await changeVersion(this.#cluster, host, version);
+  /** Starts a manager again, and waits until all managers are reachable. */
+  async restart(host: string): Promise<void> {
+    await changeVersion(this.#cluster, host, 'current');
     await this.until(`${host} is reachable again`, async () => {
       const managers = await this.managers(host);
       return managers.every(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable');
