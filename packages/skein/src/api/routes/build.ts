@@ -135,7 +135,6 @@ function buildRequest(call: Call, handled: readonly string[] = []): BuildRequest
     buildArguments: parameter(call, 'buildargs', optionalStrings) ?? {},
     labels: parameter(call, 'labels', strings) ?? {},
     useCache: !flagParameter(call, 'nocache'),
-    keepsImage: flagParameter(call, 'keepimage'),
     pull: flagParameter(call, 'pull'),
     squash: flagParameter(call, 'squash'),
     network: text('networkmode'),

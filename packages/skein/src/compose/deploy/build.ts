@@ -126,7 +126,7 @@ export async function buildImage(
     const values = secretsOf(build, secrets);
     const classic = () => {
       archive = packed.open();
-      return { query: { ...queryOf(build), keepimage: true }, stream: archive };
+      return { query: queryOf(build), stream: archive };
     };
     const buildKit = () => {
       const context = packed.openNested();

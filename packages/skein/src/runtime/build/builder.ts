@@ -1,17 +1,5 @@
 import { createReadStream } from 'node:fs';
-import {
-  access,
-  mkdir,
-  mkdtemp,
-  readdir,
-  readFile,
-  realpath,
-  rename,
-  rm,
-  stat,
-  symlink,
-  writeFile,
-} from 'node:fs/promises';
+import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorText, ifCode, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
@@ -21,7 +9,6 @@ import { decompressed, hostAppArmor, padded, type RegistrySettings } from '../co
 import type { ContainerRuntime } from '../container/types.ts';
 import { buildFlags } from './arguments.ts';
 import { adaptDockerfile } from './dockerfile.ts';
-import { type EarlierBuild, EarlierCache, type Replay } from './earlier-cache.ts';
 import { removeIgnored } from './ignore.ts';
 import { openStepNetwork } from './network.ts';
 import { BindMounts, keepingVolumes } from './old-buildah.ts';
@@ -44,10 +31,8 @@ export interface BuilderOptions {
 
 const never = new AbortController().signal;
 const workPrefix = 'build-';
-/** Marks a cache without the wrong layers that earlier releases could build. */
+/** Marks a cache that began with 0.3.0 or later. */
 const cacheMark = 'cache-2';
-const doubtfulImage =
-  '[Warning] The sources are unchanged, so the image of an earlier release is kept. That release lost what RUN wrote in a VOLUME. To build the image again, deploy once with no_cache: true\n';
 const withoutHistory =
   '[Warning] A base image has no history, so the build starts again without a cache. To keep the cache, pull the image first, name it by its tag, and leave --pull out\n';
 const ignoreName = '.dockerignore';
@@ -57,9 +42,6 @@ const maximumFileBytes = 1024 ** 2;
 export class ImageBuilder implements Builder {
   readonly results: BuildResults;
   readonly #options: BuilderOptions;
-  /** Like the builder's directory, it has a storage of buildah. */
-  readonly #earlierDirectory: string;
-  readonly #earlier: EarlierCache;
   /** Settles when the remains of an earlier daemon's builds are gone. */
   #cleaned: Promise<void> | undefined;
   /** Number of running builds. */
@@ -71,20 +53,10 @@ export class ImageBuilder implements Builder {
     const { directory, logger } = options;
     this.#options = options;
     this.results = new BuildResults(join(directory, 'results.json'), logger);
-    this.#earlierDirectory = join(directory, 'earlier');
-    this.#earlier = new EarlierCache((...call) => this.#buildahIn(this.#earlierDirectory, ...call), logger);
   }
 
-  #buildah(words: readonly string[], signal: AbortSignal, environment = {}): AsyncGenerator<string> {
-    return this.#buildahIn(this.#options.directory, words, signal, environment);
-  }
-
-  async *#buildahIn(
-    directory: string,
-    words: readonly string[],
-    signal: AbortSignal,
-    environment = {},
-  ): AsyncGenerator<string> {
+  async *#buildah(words: readonly string[], signal: AbortSignal, environment = {}): AsyncGenerator<string> {
+    const { directory } = this.#options;
     const storage = [
       '--storage-driver',
       'overlay',
@@ -120,18 +92,16 @@ export class ImageBuilder implements Builder {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     this.#cleaned ??= this.#removeRemains();
     await this.#cleaned;
-    await this.#prunes.run(() => this.#setEarlierCacheAside());
+    await this.#prunes.run(() => this.#dropEarlierCache());
     const work = await mkdtemp(join(directory, workPrefix));
     try {
       const source = join(work, 'context');
       await mkdir(source);
       await unpack(Readable.from(padded(decompressed(context))), source, signal);
-      const { id, isOnHost } = yield* this.#run(work, source, request, signal);
-      if (!isOnHost) {
-        const archive = join(work, 'image.tar');
-        for await (const _ of this.#buildah(['push', '--quiet', id, `docker-archive:${archive}`], signal));
-        for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
-      }
+      const id = yield* this.#run(work, source, request, signal);
+      const archive = join(work, 'image.tar');
+      for await (const _ of this.#buildah(['push', '--quiet', id, `docker-archive:${archive}`], signal));
+      for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
       // Before the ID, at which a client may leave.
       for (const tag of request.tags) await runtime.images.tag(id, tag);
       yield { aux: { ID: id } };
@@ -144,13 +114,13 @@ export class ImageBuilder implements Builder {
     }
   }
 
-  /** Runs the Dockerfile. @returns the ID of the image: in buildah's storage, or among this host's images. */
+  /** Runs the Dockerfile. @returns the ID of the image in buildah's storage. */
   async *#run(
     work: string,
     source: string,
     request: BuildRequest,
     signal: AbortSignal,
-  ): AsyncGenerator<BuildOutput, { id: string; isOnHost: boolean }> {
+  ): AsyncGenerator<BuildOutput, string> {
     const { runtime, network, cgroupParent } = this.#options;
     const text = await readDockerfile(source, request.dockerfile);
     const ownList = `${request.dockerfile || 'Dockerfile'}${ignoreName}`;
@@ -192,12 +162,6 @@ export class ImageBuilder implements Builder {
       ...(profile ? ['--security-opt', `apparmor=${profile}`] : []),
       ...[...own, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
     ];
-    const earlier = await this.#unchanged({ words, environment: registries.environment, idFile }, request, signal);
-    if (earlier) {
-      for (const line of earlier.lines) yield { stream: `${dockerLine(line)}\n` };
-      if (earlier.isDoubtful) yield { stream: doubtfulImage };
-      return { id: earlier.id, isOnHost: true };
-    }
     const environment = { ...registries.environment, ...stepRuntime.environment };
     const run = (...more: string[]) =>
       streamed(this.#buildah(words([...stepRuntime.flags, ...steps.flags, ...more]), signal, environment));
@@ -209,22 +173,7 @@ export class ImageBuilder implements Builder {
       yield { stream: withoutHistory };
       yield* run('--omit-history', '--layers=false', '--no-cache');
     }
-    return { id: (await readFile(idFile, 'utf8')).trim(), isOnHost: false };
-  }
-
-  /** @returns the same build of an earlier release, if this host still has its image. */
-  async #unchanged(replay: Replay, request: BuildRequest, signal: AbortSignal): Promise<EarlierBuild | undefined> {
-    if (!request.useCache || !(await hasStorage(this.#earlierDirectory))) return undefined;
-    const found = await this.#earlier.find(replay, signal);
-    if (!found || (found.isDoubtful && !request.keepsImage)) return undefined;
-    return (await this.#options.runtime.images.find(found.id).catch(ifCode('NotFound'))) ? found : undefined;
-  }
-
-  /** @returns the directories that have a storage, the older one first. */
-  async #caches(): Promise<string[]> {
-    const directories = [this.#earlierDirectory, this.#options.directory];
-    const present = await Promise.all(directories.map(hasStorage));
-    return directories.filter((_, index) => present[index]);
+    return (await readFile(idFile, 'utf8')).trim();
   }
 
   async #removeRemains(): Promise<void> {
@@ -232,28 +181,26 @@ export class ImageBuilder implements Builder {
     try {
       for (const name of await readdir(directory))
         if (name.startsWith(workPrefix)) await rm(join(directory, name), { recursive: true, force: true });
-      for (const cache of await this.#caches())
-        for await (const line of this.#buildahIn(cache, ['rm', '--all'], never))
+      if (await hasStorage(directory))
+        for await (const line of this.#buildah(['rm', '--all'], never))
           logger.debug({ line }, 'removed the container of an unfinished build');
     } catch (error) {
       logger.warn({ error: errorText(error) }, 'could not remove the remains of unfinished builds');
     }
   }
 
-  async #setEarlierCacheAside(): Promise<void> {
+  /** The cache of 0.2.0 may have wrong layers. 0.4.0 and 0.5.0 have kept it in `earlier`. */
+  async #dropEarlierCache(): Promise<void> {
     const { directory } = this.#options;
-    if ((await readdir(directory)).includes(cacheMark)) return;
-    if (await hasStorage(directory)) {
-      // It exists if a downgrade followed a crash at this point.
-      await rm(this.#earlierDirectory, { recursive: true, force: true });
-      await mkdir(this.#earlierDirectory);
-      await rename(join(directory, 'storage'), join(this.#earlierDirectory, 'storage'));
-    }
-    await writeFile(join(directory, cacheMark), '');
+    const names = await readdir(directory);
+    for (const name of ['earlier', ...(names.includes(cacheMark) ? [] : ['storage'])])
+      await rm(join(directory, name), { recursive: true, force: true });
+    if (!names.includes(cacheMark)) await writeFile(join(directory, cacheMark), '');
   }
 
   async size(): Promise<number> {
-    return (await this.#caches()).length > 0 ? await diskUsage(this.#options.directory) : 0;
+    const { directory } = this.#options;
+    return (await hasStorage(directory)) ? await diskUsage(directory) : 0;
   }
 
   /** A running build may need any cached image, also between its steps, when no container uses the image. */
@@ -267,29 +214,26 @@ export class ImageBuilder implements Builder {
 
   async #prune({ since, bytes = 0 }: KeptCache): Promise<number> {
     const { directory, logger } = this.#options;
-    const caches = await this.#caches();
-    if (caches.length === 0) return 0;
+    if (!(await hasStorage(directory))) return 0;
     const before = await diskUsage(directory);
+    await this.#dropEarlierCache();
     const fits = async (): Promise<boolean> => bytes > 0 && (await diskUsage(directory)) <= bytes;
-    for (const cache of caches) {
-      const remove = async (...what: string[]): Promise<void> => {
-        for await (const line of this.#buildahIn(cache, ['rmi', ...what], never))
-          logger.debug({ line }, 'removed a cached image');
-      };
-      for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#lastImages(cache) : []) {
-        if ((since !== undefined && createdMs >= since) || (await fits())) break;
-        await remove('--force', id);
-      }
-      if (since === undefined && !(await fits())) await remove('--all', '--force');
+    const remove = async (...what: string[]): Promise<void> => {
+      for await (const line of this.#buildah(['rmi', ...what], never)) logger.debug({ line }, 'removed a cached image');
+    };
+    for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#lastImages() : []) {
+      if ((since !== undefined && createdMs >= since) || (await fits())) break;
+      await remove('--force', id);
     }
+    if (since === undefined && !(await fits())) await remove('--all', '--force');
     return Math.max(0, before - (await diskUsage(directory)));
   }
 
   /** @returns the last image of each build, the oldest first. Its removal takes the steps along that no other build shares. */
-  async #lastImages(cache: string): Promise<{ id: string; createdMs: number }[]> {
+  async #lastImages(): Promise<{ id: string; createdMs: number }[]> {
     const format = ['--no-trunc', '--format', 'result {{.ID}} {{.Name}} {{.CreatedAtRaw.UnixMilli}}'];
     const results: { id: string; createdMs: number }[] = [];
-    for await (const line of this.#buildahIn(cache, ['images', ...format], never)) {
+    for await (const line of this.#buildah(['images', ...format], never)) {
       // Images with a name are the bases of builds.
       const [, id, created] = /^result +sha256:(\w+) +<none> +(\d+) *$/.exec(line) ?? [];
       if (id !== undefined) results.push({ id, createdMs: Number(created) });

@@ -14,8 +14,6 @@ export interface BuildRequest {
   readonly buildArguments: Readonly<Record<string, string | null>>;
   readonly labels: Readonly<Record<string, string>>;
   readonly useCache: boolean;
-  /** Unchanged sources keep the image of an earlier release, even if this one might build it differently. */
-  readonly keepsImage?: boolean;
   /** Looks for newer images in the registries, although this host has some with these names. */
   readonly pull: boolean;
   readonly squash: boolean;
