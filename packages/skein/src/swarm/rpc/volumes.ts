@@ -33,7 +33,6 @@ export type Donor = z.infer<typeof donor>;
 
 const expected = z.object({ volume: name, data: z.string(), generation: z.number(), need: z.enum(VolumeClaim_Need) });
 
-/** Earlier releases ignore the optional members, and do not send them. */
 export const volumeOrder = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('list'),
@@ -63,7 +62,7 @@ export const volumeOrder = z.discriminatedUnion('op', [
     from: z.string(),
     isLast: z.boolean(),
     replace: z.array(name),
-    /** The manager reads a `CopyProgress`, and not only a number of bytes. */
+    /** Without it, a node of 0.5.0 sends only a number of bytes. */
     withShare: z.boolean().optional(),
   }),
   z.object({
@@ -95,7 +94,7 @@ export const pullRequest = z.object({
   volume: name,
   part: z.enum(['changes', 'directories', 'rsync', 'patches']),
   since: z.number().optional(),
-  /** The target can ask for patches. */
+  /** Without it, a node of 0.5.0 lists no large files. */
   patches: z.boolean().optional(),
 });
 

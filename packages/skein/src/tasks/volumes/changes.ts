@@ -21,17 +21,13 @@ const largeBytes = 1024 * 1024;
 /** The target keeps their names in memory. rsync copies any further ones. */
 const mostLargeFiles = 50_000;
 
-/** Earlier releases send only the first three. */
 export const offerShape = z.object({
   now: z.number(),
   labels: z.record(z.string(), z.string()),
   createdAt: z.string(),
   identity: identityShape.optional(),
-  listsDirectories: z.boolean().optional(),
   /** How much of the large files is data, and not holes. */
   filledShare: z.number().optional(),
-  /** The list has the form of `ListedFile`, and the source serves patches. */
-  patches: z.boolean().optional(),
 });
 export type Offer = z.infer<typeof offerShape>;
 
@@ -44,27 +40,26 @@ async function sendOutput(channel: Channel, words: readonly string[]): Promise<v
   await sendStream(channel, untilEnded(stdout, ended));
 }
 
-/** Sends the offer, and the files whose inode has changed. For a target that `patches`, it adds all large files. */
+/** Sends the offer, and the files whose inode has changed. It adds all large files. */
 export async function sendChanges(
   channel: Channel,
   { Mountpoint: path, Labels: labels, CreatedAt: createdAt }: Volume,
   identity: VolumeIdentity | undefined,
-  { since, patches = false }: { readonly since?: number | undefined; readonly patches?: boolean | undefined },
+  { since }: { readonly since?: number | undefined },
   isLast: boolean,
 ): Promise<void> {
   const now = Date.now();
   // A write to a mapped file only changes the inode if the page was clean.
   if (!isLast) await flush(path, channel.closed);
-  const offer: Offer = { now, labels: labels ?? {}, createdAt, identity, listsDirectories: true, patches };
+  const offer: Offer = { now, labels: labels ?? {}, createdAt, identity };
   // The tasks wait for the last round, which has little left to send.
   if (!isLast) offer.filledShare = await filledShareOf(path, channel.closed);
-  await channel.sendJson(volumeFrames.item, offer);
+  // A node of 0.5.0 has to be told of the lists' form.
+  await channel.sendJson(volumeFrames.item, { ...offer, listsDirectories: true, patches: true });
   const changed = since === undefined ? ['-false'] : ['-newerct', timeOf(since - timeMarginMs)];
   const large = ['-size', `+${largeBytes}c`];
   const print = (state: string): string[] => ['-printf', `${state} %i %s ./%P\\0`];
-  const tests = patches
-    ? ['(', ...changed, ...print('changed'), '-o', ...large, ...print('same'), ')']
-    : [...changed, '-printf', './%P\\0'];
+  const tests = ['(', ...changed, ...print('changed'), '-o', ...large, ...print('same'), ')'];
   await sendOutput(channel, findIn(path, '-type', 'f', ...tests));
 }
 

@@ -127,22 +127,6 @@ test('a patch that fills the disk says so, and ends the move', async () => {
   }
 });
 
-test('a node of 0.4.0, which knows no patches, takes part in a move', async () => {
-  const parts = new Set<unknown>();
-  using nodes = await twoNodes(({ patches: _, withShare: __, ...request }) => {
-    parts.add(request.part);
-    return request;
-  });
-  nodes.sh('a', fill('file'));
-  await nodes.copy(false);
-  nodes.sh('a', `touch -r file ../time; ${write('file', 9)}; touch -r ../time file`);
-  await finish(nodes);
-  assert.ok(!parts.has('patches'));
-  const order = { op: 'fetch', move: 'm1', volumes: ['data'], from: 'a', isLast: true, replace: [] };
-  using fetch = await nodes.as('manager').open('b', volumesChannel, order, signal);
-  assert.equal((await fetch.expect(volumeFrames.item)).toString(), '0');
-});
-
 const names = ['x/a', 'x/b', 'x/c', 'y/a', 'y/b'];
 /** Most are near the end of a block or a chunk, or near the size from which a file is large. */
 const position = fc.oneof(

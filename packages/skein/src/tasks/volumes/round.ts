@@ -60,13 +60,10 @@ async function fetchLists({ directory, open }: Pull, since: number | undefined):
   const files = filesIn(directory);
   using channel = await open('changes', since);
   const offer = await channel.expectJson(volumeFrames.item, offerShape);
-  const list = offer.patches ? files.listedFiles : files.changes;
-  await pipeline(readStream(channel), createWriteStream(list, { flush: offer.patches }));
-  if (offer.listsDirectories) {
-    using listing = await open('directories', since);
-    await pipeline(readStream(listing), createWriteStream(files.listedDirectories, { flush: true }));
-    if (since === undefined) renameDurably(files.listedDirectories, files.knownDirectories);
-  }
+  await pipeline(readStream(channel), createWriteStream(files.listedFiles, { flush: true }));
+  using listing = await open('directories', since);
+  await pipeline(readStream(listing), createWriteStream(files.listedDirectories, { flush: true }));
+  if (since === undefined) renameDurably(files.listedDirectories, files.knownDirectories);
   return offer;
 }
 
@@ -98,17 +95,14 @@ class Round {
   async run(): Promise<void> {
     const { isLast, signal } = this.#order;
     const { isWhole, hasRebooted } = this.#state;
-    const { patches } = this.#offer;
     const { changes, knownDirectories, listedDirectories } = this.#files;
     // While the tasks run, a pass over the whole volume would find the large files changed again, and write them anew.
-    const onlyChanges = patches && isWhole && !isLast;
-    if (patches) {
-      const names = await this.#changedLargeFiles();
-      // This comes early, because it also removes a file that the source has renamed since its list.
-      if (onlyChanges) await this.#rsync(passes.removals);
-      await writeChanges(this.#files.knownFiles, await this.#patch(names), changes);
-    }
-    if (this.#offer.listsDirectories && existsSync(listedDirectories))
+    const onlyChanges = isWhole && !isLast;
+    const names = await this.#changedLargeFiles();
+    // This comes early, because it also removes a file that the source has renamed since its list.
+    if (onlyChanges) await this.#rsync(passes.removals);
+    await writeChanges(this.#files.knownFiles, await this.#patch(names), changes);
+    if (existsSync(listedDirectories))
       await addReplacedDirectories(knownDirectories, listedDirectories, changes, signal);
     if (statSync(changes).size > 0) await this.#rsync(await passes.listed(changes, signal));
     if (!onlyChanges) await this.#rsync([...passes.whole, ...(hasRebooted ? ['--checksum'] : [])]);

@@ -185,13 +185,11 @@ class VolumeServer {
   }
 
   async #fetch(order: Order<'fetch'>, channel: Channel): Promise<void> {
-    const { move, volumes, from, isLast, replace, withShare } = order;
+    const { move, volumes, from, isLast, replace } = order;
     const signal = channel.closed;
     let progress: CopyProgress = { bytes: 0 };
     const report = (): void =>
-      void channel
-        .sendJson(volumeFrames.item, withShare ? progress : progress.bytes)
-        .catch((error: unknown) => channel.close(error));
+      void channel.sendJson(volumeFrames.item, progress).catch((error: unknown) => channel.close(error));
     using timer = new DisposableStack();
     timer.adopt(setInterval(report, progressMs), clearInterval);
     // The manager sends only signs of life. Without them, the channel closes.
