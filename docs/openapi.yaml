@@ -678,42 +678,6 @@ paths:
             application/vnd.docker.multiplexed-stream: {}
         default:
           $ref: "#/components/responses/Failure"
-  /skein/defaults/{release}:
-    get:
-      operationId: compareDefaults
-      summary: Compares the defaults of the swarm, or of a host outside of one, with those of a release
-      parameters:
-        - name: release
-          in: path
-          required: true
-          description: A release such as `0.4.0`, or `newest`, or `migrated`.
-          schema:
-            type: string
-      responses:
-        "200":
-          description: Success.
-          content:
-            application/json:
-              schema:
-                $ref: "#/components/schemas/DefaultsDiff"
-        default:
-          $ref: "#/components/responses/Failure"
-    post:
-      operationId: adoptDefaults
-      summary: Adopts the defaults of a release
-      description: Nodes apply them after the answer. The comparison shows when all have.
-      parameters:
-        - name: release
-          in: path
-          required: true
-          description: A release such as `0.4.0`, or `newest`, or `migrated`.
-          schema:
-            type: string
-      responses:
-        "204":
-          description: Success.
-        default:
-          $ref: "#/components/responses/Failure"
   /skein/disks:
     get:
       operationId: listClusterDisks
@@ -1539,7 +1503,7 @@ paths:
     post:
       operationId: rebalance
       summary: Replaces the tasks without data that have a better node
-      description: Without `Services`, it looks at all replicated services. With `OneAtATime` or the default `planned-work`, the leader moves one task at a time, and single replicas only if they are named.
+      description: Without `Services`, it looks at all replicated services. The leader moves one task at a time, and single replicas only if they are named.
       requestBody:
         required: true
         content:
@@ -1558,8 +1522,8 @@ paths:
                   default: false
                   type: boolean
                 OneAtATime:
-                  default: false
                   type: boolean
+                  const: true
               additionalProperties: false
       responses:
         "200":
@@ -1901,6 +1865,9 @@ components:
                 type: boolean
               drained:
                 type: boolean
+              outdated:
+                description: Its version of Skein, if the leader refuses that.
+                type: string
               hostAnswers:
                 description: It is down, but its host answers.
                 type: boolean
@@ -2375,7 +2342,7 @@ components:
           items:
             type: string
         Default:
-          description: The policy of services without the label `skein.volumes`. 0.3.0 does not send it.
+          description: The policy of services without the label `skein.volumes`.
           type: string
           enum:
             - follow
@@ -2712,85 +2679,6 @@ components:
         Error:
           description: Why it has failed.
           type: string
-    DefaultChange:
-      type: object
-      required:
-        - Name
-        - From
-        - To
-        - Change
-        - Risk
-        - Nodes
-        - Concerns
-      properties:
-        Name:
-          type: string
-        From:
-          type: string
-        To:
-          type: string
-        Change:
-          type: string
-        Risk:
-          description: The data or access that the default may remove. May be empty.
-          type: string
-        Nodes:
-          description: Empty for a default of the swarm.
-          type: array
-          items:
-            type: string
-        Concerns:
-          description: The services, containers and disks that are known to notice it.
-          type: array
-          items:
-            type: string
-    DefaultsDiff:
-      type: object
-      required:
-        - Release
-        - Target
-        - Nodes
-        - Changes
-        - Kept
-        - Notes
-        - Failures
-      properties:
-        Release:
-          description: The release whose defaults the swarm has, or the host if it is in none.
-          type: string
-        Target:
-          type: string
-        Nodes:
-          type: array
-          items:
-            type: object
-            required:
-              - Node
-              - Release
-            properties:
-              Node:
-                type: string
-              Release:
-                type: string
-        Changes:
-          type: array
-          items:
-            $ref: "#/components/schemas/DefaultChange"
-        Kept:
-          description: Differences that stay, because the user has set the value.
-          type: array
-          items:
-            type: string
-        Notes:
-          description: Differences from a new cluster that only a change of a service ends.
-          type: array
-          items:
-            type: string
-        Failures:
-          description: Names each node that could not be asked, or could not apply its defaults.
-          type: array
-          items:
-            type: string
     Denial:
       description: Attempts from one client to one port that a policy rule does not allow.
       type: object
@@ -3104,7 +2992,7 @@ components:
           description: The doctor looked at this host only, because it is a worker.
           type: boolean
         roundTrips:
-          description: Absent with a single host, and on earlier releases.
+          description: Absent with a single host.
           $ref: "#/components/schemas/RoundTrips"
         durationMs:
           type: number
@@ -3813,7 +3701,6 @@ components:
         product:
           type: string
         policy:
-          description: Absent on earlier releases.
           type: object
           required:
             - version
@@ -3879,7 +3766,6 @@ components:
               setting:
                 type: string
         condition:
-          description: Both are absent on earlier releases.
           $ref: "#/components/schemas/HostCondition"
         usage:
           $ref: "#/components/schemas/HostUsage"
@@ -3930,7 +3816,6 @@ components:
           items:
             $ref: "#/components/schemas/ContainerFacts"
         confinement:
-          description: Earlier versions do not report it.
           type: object
           required:
             - exposed
@@ -3953,11 +3838,6 @@ components:
                     type: array
                     items:
                       type: string
-            withOwnRoutes:
-              description: Services and containers that bind docker.sock, while it serves Skein's own routes and nobody has chosen that.
-              type: array
-              items:
-                type: string
             lacksAppArmorParser:
               description: The kernel has AppArmor, but the program that loads profiles is not installed.
               type: boolean
@@ -4965,7 +4845,7 @@ components:
               description: The `path` of the disk that has the data root.
               type: string
             tasks:
-              description: The running tasks of the requested service. Releases up to 0.4.0 do not send them.
+              description: The running tasks of the requested service.
               type: array
               items:
                 $ref: "#/components/schemas/TaskUsage"
@@ -5185,7 +5065,7 @@ components:
               hostname:
                 type: string
               state:
-                description: "`unsupported`: a dockerd or an earlier release. `unknown`: the node did not answer."
+                description: "`unsupported`: a dockerd. `unknown`: the node did not answer."
                 type: string
                 enum:
                   - current
@@ -5391,7 +5271,7 @@ components:
           description: Whether it answers gossip over UDP.
           type: boolean
         roundTripUs:
-          description: Of the TCP handshake, in microseconds. Absent on earlier releases.
+          description: Of the TCP handshake, in microseconds.
           type: number
     RebalanceProgress:
       type: object
@@ -5412,7 +5292,6 @@ components:
       required:
         - Tasks
         - Skipped
-        - IsQueued
       properties:
         Tasks:
           description: The tasks that are replaced, with their present nodes.
@@ -5451,8 +5330,8 @@ components:
               Reason:
                 type: string
         IsQueued:
-          description: The leader moves the tasks one at a time, and `GET /skein/rebalance` reports on that.
-          type: boolean
+          description: Tells a command of 0.5.0 to follow `GET /skein/rebalance`.
+          const: true
     RepairFacts:
       type: object
       required:

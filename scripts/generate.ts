@@ -10,7 +10,6 @@ import { join, resolve } from 'node:path';
 import { commandSections } from './command-page.ts';
 import { compatibilityTables } from './compatibility-page.ts';
 import { configurationTables } from './configuration-page.ts';
-import { defaultsTable } from './defaults-page.ts';
 import { checkTables } from './doctor-page.ts';
 import { refusedSettings } from './downgrade-page.ts';
 import { labelTables } from './labels-page.ts';
@@ -75,7 +74,6 @@ write('docs/openapi.yaml', openApiDocument());
 
 /** Pages with generated tables between two marks. */
 const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
-  ['docs/reference/defaults.md', defaultsTable],
   ['docs/operations/upgrades.md', refusedSettings],
   ['docs/reference/api.md', routeTable],
   ['docs/reference/commands.md', commandSections],

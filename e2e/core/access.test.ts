@@ -95,11 +95,6 @@ test('tools and roles', async (t) => {
         await script('node2', `${skeinBinary} version -f 'Skein version {{.Server.Version}}'`),
         await script('node2', `${skeinBinary} --version`),
       );
-      // The command of earlier releases sends these headers.
-      assert.match(
-        await script('node2', "curl -sA '' --unix-socket /run/skein.sock http://skein/info"),
-        /"ServerVersion":"0\./,
-      );
       const layer = `$(docker info -f '{{.DockerRootDir}}/image/{{.Driver}}')/layerdb/mounts/${db}/mount-id`;
       await script(
         'node2',
@@ -271,36 +266,24 @@ test('tools and roles', async (t) => {
     },
   );
 
-  await t.test(
-    'a host that has not chosen keeps its answers, and a change reaches the containers with docker.sock',
-    async () => {
-      await script('node1', `${skeinBinary} defaults adopt --force 0.3.0`);
-      const restart = async (...flags: string[]) => {
-        await cluster.lab.stopDaemon('node2', 'SIGTERM');
-        await cluster.lab.startDaemon('node2', flags);
-      };
-      await script(
-        'node2',
-        'docker run -d --name portal --stop-signal KILL -v /run/docker.sock:/api ubuntu sleep 9999',
-      );
-      const ask =
-        'curl -s -m 20 --unix-socket /proc/$(docker inspect -f {{.State.Pid}} portal)/root/api http://a/skein/features';
-      const untilItSays = (pattern: RegExp) =>
-        eventually(String(pattern), async () => pattern.test(await script('node2', ask)));
-      await restart();
-      await untilItSays(/task-exec/);
-      assert.match(await script('node2', "docker info -f '{{.ServerVersion}} {{.Driver}}'"), /^0\.\S+ overlayfs/);
-      assert.match(await script('node2', `docker stats --no-stream --format {{.PIDs}} ${db}`), /^[1-9]/);
-      assert.match(
-        await script('node2', `${skeinBinary} doctor || true`),
-        /docker\.sock serves Skein's own routes to portal/,
-      );
-      await restart('--limit-docker-socket', '--report-as-docker');
-      await untilItSays(/does not serve/);
-      assert.match(await script('node2', 'docker info -f {{.ServerVersion}}'), /^29\./);
-      await script('node1', `${skeinBinary} defaults adopt --force`);
-    },
-  );
+  await t.test('the settings turn the defaults off, and a change reaches the containers with docker.sock', async () => {
+    const restart = async (...flags: string[]) => {
+      await cluster.lab.stopDaemon('node2', 'SIGTERM');
+      await cluster.lab.startDaemon('node2', flags);
+    };
+    await script('node2', 'docker run -d --name portal --stop-signal KILL -v /run/docker.sock:/api ubuntu sleep 9999');
+    const ask =
+      'curl -s -m 20 --unix-socket /proc/$(docker inspect -f {{.State.Pid}} portal)/root/api http://a/skein/features';
+    const untilItSays = (pattern: RegExp) =>
+      eventually(String(pattern), async () => pattern.test(await script('node2', ask)));
+    await restart('--limit-docker-socket=false', '--report-as-docker=false');
+    await untilItSays(/task-exec/);
+    assert.match(await script('node2', "docker info -f '{{.ServerVersion}} {{.Driver}}'"), /^0\.\S+ overlayfs/);
+    assert.match(await script('node2', `docker stats --no-stream --format {{.PIDs}} ${db}`), /^[1-9]/);
+    await restart();
+    await untilItSays(/does not serve/);
+    assert.match(await script('node2', 'docker info -f {{.ServerVersion}}'), /^29\./);
+  });
 
   await setRole(cluster, 'node2', 'manager');
   await t.test("a stored login goes only to its registry, and with a role's updates only to its repository", () =>

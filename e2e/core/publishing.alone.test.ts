@@ -1,8 +1,8 @@
-/** Ports on one address or some nodes, and near and sticky balancing, in a swarm with a node of the last release. */
+/** Ports on one address or some nodes, and near and sticky balancing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually, labDefaults } from '../support/cluster.ts';
-import { changeVersion, patienceMs, shell } from '../support/upgrade.ts';
+import { patienceMs, shell } from '../support/upgrade.ts';
 import { startLab } from './parts.ts';
 
 const nodes = { node1: '172.31.1.5', node2: '172.31.1.6', node3: '172.31.1.7' } as const;
@@ -63,7 +63,6 @@ socket.on('data', () => (left-- > 0 ? socket.write('x') : socket.destroy()));
 
 test('published ports and balancing follow the labels of their services', async (context) => {
   await using cluster = await startLab('publishing', 3, { managers: 1 });
-  await changeVersion(cluster, 'node3', '0.1.0');
   for (const [host, address] of Object.entries(ipv6))
     shell(cluster, host, `ip address add ${address}/64 dev eth0 nodad`);
   shell(
@@ -99,7 +98,6 @@ test('published ports and balancing follow the labels of their services', async 
       [8080, 8081, 9080, 9081].map((port) => `${address} ${port}`),
     ),
     ...[nodes.node1, nodes.node3].flatMap((address) => [8082, 9082].map((port) => `${address} ${port}`)),
-    `${nodes.node3} 8084`,
     ...[ipv6.node1, ipv6.node2].flatMap((address) => [8085, 9085].map((port) => `${address} ${port}`)),
   ];
   const allowed = `${nodes.node3} 8083`;
@@ -114,10 +112,6 @@ test('published ports and balancing follow the labels of their services', async 
     for (const address of [nodes.node1, ipv6.node1]) await answers('outside', address, 8084);
     for (const port of [8085, 9085]) await answers('outside', nodes.node1, port);
     await answers('outside', nodes.node3, 8083);
-    assert.match(
-      cluster.must('node1', 'docker service ps --no-trunc app_direct'),
-      /publishing on one address or some nodes is not available on 1 node: run this version of Skein there/,
-    );
     assert.match(cluster.must('node1', 'skein service ls'), /127.0.0.1:8080->80\/tcp, \[::1\]:8080->80\/tcp/);
     assert.match(cluster.run('node1', 'skein trace outside :8080').stderr, /open on some addresses or nodes only/);
   });
@@ -130,7 +124,7 @@ test('published ports and balancing follow the labels of their services', async 
     for (const port of [8082, 9082]) await closes('outside', nodes.node2, port);
   });
 
-  await context.test('the ports outlast an update, a restart and a downgrade', async () => {
+  await context.test('the ports outlast an update and a restart', async () => {
     const running = () => cluster.must('node2', 'docker ps -q -f name=app_mesh -f status=running').trim();
     const before = running();
     cluster.must('node1', 'docker service update --detach --force --no-resolve-image app_mesh');
@@ -139,15 +133,6 @@ test('published ports and balancing follow the labels of their services', async 
     await cluster.lab.stopDaemon('node2', 'SIGKILL');
     assert.equal(await answers('node2', '127.0.0.1', 8080), 'node2');
     await cluster.lab.startDaemon('node2');
-    await assertOpenInside();
-    for (const host of ['node2', 'node1']) await changeVersion(cluster, host, '0.1.0');
-    await closes('node2', '127.0.0.1', 8080);
-    await eventually(
-      'the earlier manager is refused',
-      () => /the manager node1 would open it everywhere/.test(deploy().stderr),
-      patienceMs,
-    );
-    for (const host of ['node1', 'node2']) await changeVersion(cluster, host, 'current');
     await assertOpenInside();
   });
 

@@ -46,17 +46,12 @@ async function alarmsOf(webhook: Webhook, count: number): Promise<string[]> {
 
 test('ordinary work and an upgrade send no alarm', { timeout: (minutes + 15) * 60_000 }, async () => {
   assert.ok(minutes > 0, `SKEIN_MINUTES=${process.env.SKEIN_MINUTES}: use a number above 0`);
-  await using cluster = await Cluster.start('alarms-work', 4, { skein: commandOf('0.4.0'), managers: 3 });
+  await using cluster = await Cluster.start('alarms-work', 4, { skein: commandOf('0.5.0'), managers: 3 });
   const work = new OrdinaryWork(cluster);
   await work.deploy();
   const end = performance.now() + minutes * 60_000;
-  await work.restart('node1');
-  const refused = await cluster.runAsync('node1', 'skein swarm update --alert-webhook http://127.0.0.1:1/');
-  assert.match(refused.stderr, /upgrade Skein on node[23], node[23] first/);
-  for (const host of ['node2', 'node3']) await work.restart(host);
   const webhook = await setWebhook(cluster, 'node2');
-  await work.restart('node4');
-  await cluster.mustAsync('node1', 'skein defaults adopt --force newest');
+  for (const host of [...managers, 'node4']) await work.restart(host);
   // Even a slow machine does each kind of work.
   for (let round = 0; round === 0 || performance.now() < end; round++)
     for (const [name, step] of work.round(round)) {

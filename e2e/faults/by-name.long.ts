@@ -18,7 +18,7 @@ done >>/tmp/results`;
 const patienceMs = 120_000;
 
 test('no new connection by name fails', async (t) => {
-  await using cluster = await Cluster.start('by-name', hosts.length, { skein: commandOf('0.3.0'), managers: 1 });
+  await using cluster = await Cluster.start('by-name', hosts.length, { skein: commandOf('0.5.0'), managers: 1 });
   const { lab } = cluster;
   const docker = (host: string, ...words: string[]): string => cluster.must(host, ['docker', ...words]).trim();
   docker('node1', ...'network create -d overlay --attachable net'.split(' '));
@@ -74,10 +74,7 @@ test('no new connection by name fails', async (t) => {
   };
   const serving = (): string => placed()[0]?.split(' ')[0] ?? assert.fail();
 
-  // 0.3.0 loses the queries that wait when it closes its own sockets. Its keepers answer from here on.
-  await Promise.all(hosts.map((host) => lab.stopDaemon(host, 'SIGTERM')));
-  await sleep(5_000);
-  await step('an upgrade from 0.3.0', async () => {
+  await step('an upgrade from 0.5.0', async () => {
     for (const host of hosts) await changeVersion(cluster, host, 'current');
   });
   await step('a restart of all daemons at once', () => Promise.all(hosts.map((host) => restart(host, 'SIGTERM'))));

@@ -51,7 +51,7 @@ export class CommandError extends Error {
   }
 }
 
-/** For all labs of this process. Their daemons are new installations. */
+/** For all labs of this process. */
 export const labDefaults = { cachesFlows: true };
 /** Earlier releases do not know these flags. */
 export const defaultFlags = (): string[] => (labDefaults.cachesFlows ? [] : ['--flow-cache=false']);

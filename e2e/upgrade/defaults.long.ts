@@ -1,193 +1,149 @@
-/** A swarm that began as 0.3.0 and ran 0.4.0 is upgraded, gets a new host, adopts the newest defaults under load, and goes back. */
+/** Swarms of earlier releases and of dockerd get the behaviour of a new one. Nodes before the last release are refused. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import type { AccessRequest } from '../../packages/skein/src/base/engine-api/index.ts';
-import { callAs } from '../core/access/client.ts';
-import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
-import { commandsOf } from '../support/guide.ts';
+import { Cluster, eventually } from '../support/cluster.ts';
+import { dockerdSocket } from '../support/dockerd.ts';
+import { MigratingSwarm } from '../support/migration.ts';
+import { releaseBinary } from '../support/releases.ts';
 import { assertNoFailure, summary, underLoad } from '../support/under-load.ts';
-import { changeVersion, patienceMs, shell, type Version } from '../support/upgrade.ts';
-import { openConnections, runningState, startWorkload } from '../support/upgrade-workload.ts';
+import { changeVersion, commandOf, patienceMs, type Version } from '../support/upgrade.ts';
+import { answersOf, answersOfNewSwarm, createNotes, deployShop, script, untilRunning } from './answers.ts';
 
-const [diff = '', adopt = ''] = commandsOf('docs/operations/defaults.md#compare-and-adopt', 2);
-const [goBack = ''] = commandsOf('docs/operations/defaults.md#go-back', 1);
+const address = ({ lab }: Cluster, host: string): string =>
+  lab.hosts().find(({ name }) => name === host)?.address ?? '';
 
-const web = `docker service create --detach --no-resolve-image --name web --mode global --stop-signal KILL -p 8080:80 \\
-  --mount type=bind,source=/run/docker.sock,target=/api ubuntu httpd -f -h /etc`;
+async function change(cluster: Cluster, host: string, version: Version): Promise<void> {
+  await changeVersion(cluster, host, version);
+  const versionOf = `docker node inspect -f '{{.Description.Engine.EngineVersion}}' ${host}`;
+  const wanted = (await script(cluster, host, 'skein --version', commandOf(version).join(' '))).split(' ').at(-1);
+  const isBack = async () =>
+    (await script(cluster, 'node1', versionOf)) === wanted &&
+    /^(Ready (Leader|Reachable)?\s*)+$/.test(
+      `${await script(cluster, 'node1', "docker node ls --format '{{.Status}} {{.ManagerStatus}}'")} `,
+    );
+  await eventually(`${host} is back`, isBack, patienceMs, 500);
+}
 
-/** Reads a host's behaviour, with requests that every release since 0.3.0 answers. */
-const ofHost = `
-root=$(docker info -f {{.DockerRootDir}})
-docker info -f '{{.Driver}} {{.FirewallBackend.Info}}'
-docker version -f {{.Server.Version}} | cut -d . -f 1
-id=$(docker run -d --network none --stop-signal KILL ubuntu sleep 600)
-docker inspect -f '{{json .HostConfig.LogConfig}}' $id
-echo cgroup $(grep -c docker-$id /proc/$(docker inspect -f {{.State.Pid}} $id)/cgroup | sed 's/^[1-9].*/docker/')
-test -e $root/image/skein/layerdb/mounts/$id && echo has a layer file
-docker rm -f $id >/dev/null
-for socket in /run/docker.sock /proc/$(docker inspect -f {{.State.Pid}} $(docker ps -q -f name=^web))/root/api; do
-  curl -s -m 20 -o /dev/null -w '%{http_code}\\n' --unix-socket $socket http://a/skein/facts
-done`;
-
-/** Reads the swarm's behaviour, and whether a manager answers for the task on node3. */
-const ofSwarm = `
-curl -s -m 20 --unix-socket /run/skein.sock http://a/skein/volumes | grep -o '"Default":"[a-z]*"'
-task=$(docker service ps -q -f node=node3 -f desired-state=running web)
-docker top $(docker inspect -f {{.Status.ContainerStatus.ContainerID}} $task) >/dev/null 2>&1 && echo remote || echo local`;
-
-test('an upgraded swarm adopts the newest defaults', async (context) => {
-  await using cluster = await Cluster.start('upgrade-defaults', 4, { daemons: false });
-  const { lab } = cluster;
-  const [old, all] = [
-    ['node1', 'node2'],
-    ['node1', 'node2', 'node3'],
-  ];
-  const address = (host: string): string => lab.hosts().find(({ name }) => name === host)?.address ?? '';
-  const run = (host: string, script: string) =>
-    cluster.runAsync(host, ['sh', '-ec', `skein() { ${skeinBinary} "$@"; }; ${script}`]);
-  const must = async (host: string, script: string): Promise<string> => {
-    const { stdout, stderr, exitCode } = await run(host, script);
-    assert.equal(exitCode, 0, `${host}$ ${script}\n${stdout}${stderr}`);
-    return stdout;
-  };
-  const join = (host: string, manager: string, role: string): string =>
-    shell(
+const talker = `docker run -d --name talker --stop-signal KILL ubuntu sh -c 'seq 50000; exec sleep 9999'`;
+const assertLogStaysWhole = async (cluster: Cluster): Promise<void> =>
+  assert.equal(
+    await script(
       cluster,
-      host,
-      `docker swarm join --token ${shell(cluster, manager, `docker swarm join-token -q ${role}`)} ${address(manager)}`,
-    );
-  const untilServing = (manager: string, hosts: number) =>
-    eventually(
-      `web runs on ${hosts} hosts`,
-      () => shell(cluster, manager, 'docker service ls -f name=web --format {{.Replicas}}') === `${hosts}/${hosts}`,
-      patienceMs,
-    );
-  const change = async (host: string, version: Version): Promise<void> => {
-    await changeVersion(cluster, host, version);
-    const isReady = () => /^(Ready\s*)+$/.test(shell(cluster, 'node1', 'docker node ls --format {{.Status}}'));
-    await eventually(`${host} is back`, isReady, patienceMs);
-  };
-  const values = (host: string) => must(host, "skein info -f '{{json .Defaults}}'");
-  const assertAnswers = async (hosts: string[], wanted: { host: string; swarm: string }): Promise<void> => {
-    for (const host of hosts) assert.equal(await must(host, ofHost), wanted.host, host);
-    assert.equal(await must('node1', ofSwarm), wanted.swarm);
-  };
-
-  // A really new swarm, for comparison.
-  for (const host of ['node3', 'node4']) await lab.startDaemon(host);
-  await cluster.importUbuntu(['node3', 'node4']);
-  shell(cluster, 'node4', `docker swarm init --advertise-addr ${address('node4')}; ${web}`);
-  join('node3', 'node4', 'worker');
-  await untilServing('node4', 2);
-  const fresh = {
-    host: await must('node4', ofHost),
-    swarm: await must('node4', ofSwarm),
-    values: await values('node4'),
-  };
-  for (const host of ['node3', 'node4']) shell(cluster, host, 'docker swarm leave --force');
-
-  for (const host of old) await changeVersion(cluster, host, '0.3.0');
-  await cluster.importUbuntu(old);
-  shell(cluster, 'node1', `docker swarm init --advertise-addr ${address('node1')}; ${web}`);
-  join('node2', 'node1', 'manager');
-  await startWorkload(cluster, lab.hosts().slice(0, 2));
-  shell(
-    cluster,
-    'node1',
-    'docker service create -d --no-resolve-image --name db --stop-signal KILL --mount source=db,target=/db ubuntu sleep 9999',
+      'node2',
+      "docker inspect -f '{{json .HostConfig.LogConfig.Config}}' talker; docker logs talker | head -50000 | wc -l",
+    ),
+    '{}\n50000',
   );
-  await untilServing('node1', 2);
-  for (const host of old) await change(host, '0.4.0');
-  const former = { host: await must('node1', ofHost), swarm: '"Default":"follow"\nlocal\n' };
-  context.diagnostic(`before:\n${former.host}new:\n${fresh.host}${fresh.swarm}`);
-  assert.notEqual(former.host, fresh.host);
 
-  await context.test('a manager of 0.4.0 prevents the adoption', async () => {
-    await change('node1', 'current');
-    assert.match((await run('node1', 'skein defaults adopt --force')).stderr, /upgrade all managers first: node2/);
-  });
-  await context.test('the upgrade changes nothing, and a new host is like the others', async () => {
-    await change('node2', 'current');
-    join('node3', 'node1', 'worker');
-    await untilServing('node1', 3);
-    await assertAnswers(all, former);
-  });
-  await context.test('the differences are shown, and nothing changes without consent or with a role', async () => {
-    const shown = await must('node2', diff);
-    context.diagnostic(shown);
-    assert.match(
-      shown,
-      /^limit-docker-socket: off -> on, on node1, node2, node3\n.*\n {2}Caution: .*\n {2}Concerns: web$/m,
-    );
-    assert.match(shown, /^volumes: follow -> wait\n.*\n.*\n {2}Concerns: db$/m);
-    assert.equal((await run('node1', `echo n | ${adopt}`)).exitCode, 1);
-    const roles: AccessRequest[] = [
-      { Name: 'monitor', Role: 'read', Logs: false },
-      { Name: 'ci', Role: 'deploy', Stacks: ['shop'], Networks: [] },
-    ];
-    for (const role of roles)
-      assert.equal((await callAs(lab.host('node1').paths.socket, role, 'POST', '/skein/defaults/newest')).status, 403);
-    assert.equal(await must('node2', diff), shown);
-  });
+test('a swarm that began with 0.3.0 and went through 0.5.0 answers as a new one', async (context) => {
+  const fresh = await answersOfNewSwarm('upgrade-defaults-new', 'skein stack deploy --compose');
+  context.diagnostic(JSON.stringify(fresh));
+  await using cluster = await Cluster.start('upgrade-defaults', 3, { skein: commandOf('0.3.0'), managers: 3 });
+  const hosts = ['node3', 'node2', 'node1'];
+  const web =
+    'docker service create -d --no-resolve-image --name web --mode global --stop-signal KILL -p 8080:80 ubuntu httpd -f -h /etc';
+  const deploy = deployShop('skein stack deploy --compose');
+  await script(cluster, 'node1', `${deploy}; ${createNotes}; ${web}`, releaseBinary('0.3.0'));
+  await untilRunning(cluster, 'shop_db', 'notes', 'web');
+  for (const host of hosts) await change(cluster, host, '0.5.0');
+  assert.match(await script(cluster, 'node1', 'skein info', releaseBinary('0.5.0')), /volumes: follow\n/);
+  const containers = () => Promise.all(hosts.map((host) => script(cluster, host, 'docker ps -q --no-trunc')));
+  const before = await containers();
 
-  const assertConnected = await openConnections(cluster);
-  const sources = all.map((host) => ({ name: host, host: 'outside', url: `http://${address(host)}:8080/hostname` }));
-  const changeUnderLoad = async (host: string, command: string): Promise<void> => {
-    const before = all.map((each) => runningState(cluster, each));
+  await context.test('the upgrade fails no request, and stops no task', async () => {
+    const sources = hosts.map((host) => ({
+      name: host,
+      host: 'outside',
+      url: `http://${address(cluster, host)}:8080/hostname`,
+    }));
     const reports = await underLoad(cluster, sources, 30, async () => {
-      assert.match(await must(host, `echo y | ${command}`), /in force on all hosts/);
+      for (const host of hosts) {
+        await change(cluster, host, 'current');
+        for (const asked of hosts) await script(cluster, asked, `echo text | docker config create ${host}-${asked} -`);
+      }
     });
     context.diagnostic(summary(reports));
     assertNoFailure(reports);
-    await assertConnected();
-    assert.deepEqual(
-      all.map((each) => runningState(cluster, each)),
-      before,
+    assert.deepEqual(await containers(), before);
+  });
+  await context.test('it answers as a new one, and keeps remote-containers', async () => {
+    assert.deepEqual(await answersOf(cluster), fresh);
+    assert.match(await script(cluster, 'node1', 'skein info'), /remote-containers: off/);
+  });
+  await context.test('the commands of both releases deploy the stack again without a restart', async () => {
+    await script(cluster, 'node1', `${deploy}; skein service rebalance; skein info`, releaseBinary('0.5.0'));
+    assert.match(await script(cluster, 'node1', deploy), /Service shop_db is up to date/);
+    assert.deepEqual(await containers(), before);
+  });
+  await context.test('after a step back, 0.5.0 has the same defaults, and a choice stays', async () => {
+    for (const host of hosts) await change(cluster, host, '0.5.0');
+    const earlier = await script(
+      cluster,
+      'node1',
+      'skein info; skein swarm update --volumes follow',
+      releaseBinary('0.5.0'),
     );
-  };
+    assert.match(earlier, /volumes: wait\n.*image-first: on\n/s);
+    for (const host of hosts) await change(cluster, host, 'current');
+    assert.match(await script(cluster, 'node1', 'skein info'), /volumes: follow\n/);
+    assert.deepEqual(await containers(), before);
+  });
+});
 
-  await context.test('after the adoption, it answers as a new swarm does', async () => {
-    await changeUnderLoad('node2', adopt);
-    await assertAnswers(all, fresh);
-    for (const host of old) assert.equal(await values(host), fresh.values);
-    assert.match(readFileSync(lab.host('node2').paths.log, 'utf8'), /"POST \/skein\/defaults\/[\d.]+".*204.*audit/);
+test('a swarm that came from dockerd answers as a new one', async (context) => {
+  const fresh = await answersOfNewSwarm('upgrade-defaults-new', 'skein stack deploy --detach');
+  await using swarm = await MigratingSwarm.start('upgrade-defaults', 2, 1, '28');
+  const { cluster } = swarm;
+  await cluster.importUbuntu(swarm.hosts, () => ['docker', '-H', dockerdSocket]);
+  const onDockerd = (host: string, text: string) =>
+    script(cluster, host, `export DOCKER_HOST=${dockerdSocket}; ${text}`);
+  await onDockerd('node1', `${deployShop('docker stack deploy --detach')}; ${createNotes}`);
+  await onDockerd('node2', talker);
+  for (const name of ['shop_db', 'notes']) await swarm.untilRunning(name, 1);
+  swarm.migrate('node2', ['--yes']);
+  const output = swarm.migrate('node1', ['--yes']);
+  context.diagnostic(output);
+  assert.match(output, /Skein's defaults:\n.*log-rotation.*waits for the node of its data.*: notes, shop_db /s);
+  await untilRunning(cluster, 'shop_db', 'notes');
+  assert.deepEqual(await answersOf(cluster), fresh);
+  await assertLogStaysWhole(cluster);
+});
+
+test('nodes of 0.4.0 are refused, with the way to upgrade them', async (context) => {
+  await using cluster = await Cluster.start('upgrade-defaults', 3, { skein: commandOf('0.4.0'), managers: 2 });
+  await script(cluster, 'node1', 'docker swarm update --dispatcher-heartbeat 2s');
+  const fails = async (host: string, command: string): Promise<string> => {
+    const { exitCode, stdout, stderr } = await cluster.runAsync(host, command);
+    assert.equal(exitCode, 1, stdout + stderr);
+    return stdout + stderr;
+  };
+  const refusal = (host: string) =>
+    new RegExp(`${host} runs Skein 0\\.4\\.0\\S*, and this swarm needs 0\\.5\\.0 or later: install`);
+
+  await context.test('no request goes to such a leader', async () => {
+    await change(cluster, 'node2', 'current');
+    const leader = await script(cluster, 'node1', "docker node ls --format '{{.Hostname}} {{.ManagerStatus}}'");
+    // With two managers, either may lead after a restart.
+    if (/node2 Leader/.test(leader)) await change(cluster, 'node2', 'current');
+    assert.match(await fails('node2', 'docker network create -d overlay net'), refusal('the leader node1'));
   });
-  await context.test('the keeper holds the new docker.sock, and a downgrade keeps the values', async () => {
-    const inode = () => shell(cluster, 'node1', 'stat -c %i /run/docker.sock');
-    const before = inode();
-    await change('node1', '0.4.0');
-    assert.equal(inode(), before);
-    await assertAnswers(['node1'], fresh);
-    await change('node1', 'current');
-    assert.equal(await values('node1'), fresh.values);
-  });
-  await context.test('the way back', async () => {
-    await changeUnderLoad('node1', goBack);
-    await assertAnswers(all, former);
-  });
-  await context.test('the flow cache goes off and on under load', async () => {
-    await changeUnderLoad('node1', 'skein defaults adopt 0.2.0');
-    assert.match(await must('node3', 'skein info'), /Flow Cache: off$/m);
-    await change('node3', 'current');
-    await changeUnderLoad('node1', goBack);
-    await assertAnswers(['node3'], former);
-  });
-  await context.test('a host that is away is named and follows later, and settings win', async () => {
-    await must('node1', 'skein swarm update --volumes follow');
-    await lab.stopDaemon('node3', 'SIGTERM');
-    const { exitCode, stderr } = await run('node1', 'skein defaults adopt --force');
-    assert.deepEqual([exitCode, /node3 could not be asked/.test(stderr)], [1, true], stderr);
-    await lab.startDaemon('node3', ['--log-rotation=false']);
-    const isDone = async () =>
-      /No value would change.*log-rotation stays off on node3.*volumes stays follow/s.test(await must('node1', diff));
-    await eventually('node3 has followed', isDone, patienceMs);
-  });
-  await context.test('a host outside of a swarm has its own', async () => {
-    assert.match(
-      await must('node4', 'skein defaults adopt --force migrated; skein info'),
-      /Defaults: migrated\n {2}disk-cleanup: off/,
+  await context.test('a worker gets no session, and both sides say why', async () => {
+    await changeVersion(cluster, 'node1', 'current');
+    const doctor = async () => (await cluster.runAsync('node1', 'skein doctor')).stdout;
+    await eventually(
+      'the doctor names node3',
+      async () => /node3 runs Skein 0\.4\.0.*refuses it/.test(await doctor()),
+      patienceMs,
+      1_000,
     );
-    assert.match(await must('node4', diff), /Caution: It deletes build cache/);
+    context.diagnostic(await doctor());
+    assert.match(await script(cluster, 'node3', 'docker info -f {{.Swarm.Error}}'), refusal('node3'));
+  });
+  await context.test('it cannot join again, until it is upgraded', async () => {
+    const join = `docker swarm join --token ${await script(cluster, 'node1', 'docker swarm join-token -q worker')} ${address(cluster, 'node1')}`;
+    await script(cluster, 'node3', 'docker swarm leave');
+    await script(cluster, 'node1', 'docker node rm --force node3');
+    context.diagnostic(await fails('node3', join));
+    await change(cluster, 'node3', 'current');
   });
 });

@@ -141,7 +141,7 @@ test('three servers reboot, and the other two answer every request', async (cont
   await cluster.untilAllRun();
 });
 
-test('the only manager and its worker reboot, also with the defaults of 0.4.0 and with autolock', async (context) => {
+test('the only manager and its worker reboot, also with autolock', async (context) => {
   await using ethernet = new Ethernet();
   const cluster = await clusterOf(ethernet, 2, context);
   const { run, places, bootIds, losesNoRequest } = cluster;
@@ -151,7 +151,6 @@ test('the only manager and its worker reboot, also with the defaults of 0.4.0 an
     assert.ok(!(await places('one three')).includes(server.name));
   }
 
-  await run('skein defaults adopt --force 0.4.0');
   await worker.run('skein tag ubuntu local');
   await run(
     `${create} --name stuck --update-order start-first --constraint node.hostname==node2 --init local sleep infinity`,

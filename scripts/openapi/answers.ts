@@ -8,7 +8,6 @@ export type {
   ClusterPrune,
   ClusterVolumes,
   DataPathChange,
-  DefaultsDiff,
   DrainPlan,
   HttpsStatus,
   NodeDrain,

@@ -50,7 +50,6 @@ const query = (name: string, description: string, schema: Schema): Schema => ({
   schema,
 });
 const needed = (name: string, description: string): Schema => ({ ...query(name, description, text), required: true });
-const release = { ...id('A release such as `0.4.0`, or `newest`, or `migrated`.'), name: 'release' };
 const network = id('The name or ID of an overlay network.');
 
 export const operations: readonly Operation[] = [
@@ -287,23 +286,6 @@ export const operations: readonly Operation[] = [
       query('snapshot', 'Bytes to keep of each packet.', { type: 'integer', minimum: 1, maximum: 65_792 }),
     ],
     content: { 'application/vnd.docker.multiplexed-stream': {} },
-  },
-  {
-    id: 'compareDefaults',
-    route: 'GET /skein/defaults/{release}',
-    summary: 'Compares the defaults of the swarm, or of a host outside of one, with those of a release',
-    commands: ['defaults diff', 'defaults adopt', 'cluster upgrade'],
-    parameters: [release],
-    content: json('DefaultsDiff'),
-  },
-  {
-    id: 'adoptDefaults',
-    route: 'POST /skein/defaults/{release}',
-    summary: 'Adopts the defaults of a release',
-    description: 'Nodes apply them after the answer. The comparison shows when all have.',
-    commands: ['defaults adopt'],
-    parameters: [release],
-    status: 204,
   },
   {
     id: 'listClusterDisks',
@@ -552,7 +534,7 @@ export const operations: readonly Operation[] = [
     route: 'POST /skein/rebalance',
     summary: 'Replaces the tasks without data that have a better node',
     description:
-      'Without `Services`, it looks at all replicated services. With `OneAtATime` or the default `planned-work`, the leader moves one task at a time, and single replicas only if they are named.',
+      'Without `Services`, it looks at all replicated services. The leader moves one task at a time, and single replicas only if they are named.',
     commands: ['service rebalance', 'cluster reboot'],
     request: rebalanceBody,
     content: json('Rebalancing'),

@@ -23,7 +23,6 @@ test('a node looks after its disk', { timeout: 1_200_000 }, async (t) => {
     worker(
       `id=$(docker create ubuntu true); docker inspect -f '{{json .HostConfig.LogConfig.Config}}' $id; docker rm $id`,
     );
-  const warnings = (): Promise<string> => worker(`docker info -f '{{json .Warnings}}'`);
   await worker(`mount -o remount,size=256m ${root}`);
 
   await play(t, cluster, logFillsDisk);
@@ -173,20 +172,15 @@ test('a node looks after its disk', { timeout: 1_200_000 }, async (t) => {
     assert.match(refused.stderr, /not a swarm manager/);
   });
 
-  await t.test('a node that cannot be asked is named, and an existing installation has to choose', async () => {
+  await t.test('a node that cannot be asked is named, and a reload turns the rotation off', async () => {
     assert.match(await logOptions(), /"max-file":"5","max-size":"20m"/);
-    assert.doesNotMatch(await warnings(), /daemon\.json/);
     await cluster.lab.stopDaemon('node2', 'SIGTERM');
     for (const command of ['df --cluster', 'prune --cluster --force']) {
       const { exitCode, stderr } = await cluster.runAsync('node1', `skein system ${command}`);
       assert.deepEqual([exitCode, /node2 could not be asked/.test(stderr)], [1, true], stderr);
     }
     await cluster.lab.startDaemon('node2');
-    await cluster.mustAsync('node1', 'skein defaults adopt --force 0.2.0');
-    assert.match(await warnings(), /disk-cleanup.*log-rotation/);
-    assert.match(await logOptions(), /^\{\}/);
-    await configure('node2', { ...settings, 'disk-cleanup': false, 'log-rotation': true });
-    await until('the warnings end', async () => !/daemon\.json/.test(await warnings()));
-    assert.match(await logOptions(), /"max-size":"20m"/);
+    await configure('node2', { ...settings, 'log-rotation': false });
+    await until('a new log has no limit', async () => /^\{\}/.test(await logOptions()));
   });
 });

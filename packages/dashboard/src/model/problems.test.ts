@@ -88,16 +88,14 @@ test('a symptom whose cause is missing stays in sight', () => {
   assert.equal(problemsOf({ cluster: clusterOf([]), flows: [], findings: [symptom] })[0]?.title, symptom.subject);
 });
 
-test('only a proved cause follows "because", and the text of release 0.4.0 counts as seen', () => {
+test('only a proved cause follows "because"', () => {
   const findings = [
-    { ...tunnel, cause: 'a firewall probably drops it' },
     { ...rule, seen: 'it counts', cause: 'it counts; possible causes: a typo' },
     { ...rule, because: 'it is proved', cause: 'it is proved' },
   ];
   assert.deepEqual(
     problemsOf({ cluster: clusterOf([]), flows: [], findings }).map(({ seen, because }) => [seen, because]),
     [
-      ['a firewall probably drops it', undefined],
       ['it counts', undefined],
       [undefined, 'it is proved'],
     ],

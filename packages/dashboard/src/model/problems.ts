@@ -60,7 +60,7 @@ export function problemsOf(data: Data): Problem[] {
 }
 
 function ofFinding(finding: Finding, { cluster, flows }: Data): Problem {
-  const { kind, check, severity, subject, affects, tested, because, possible, remedy, evidence, flow } = finding;
+  const { check, severity, subject, affects, tested, because, possible, remedy, evidence, flow } = finding;
   const ends = flow && [flow.client, flow.server];
   const named = namesOf(finding, cluster);
   const problem: Problem = {
@@ -69,8 +69,7 @@ function ofFinding(finding: Finding, { cluster, flows }: Data): Problem {
     source: check,
     title: withArrows(subject),
     affects,
-    // The `cause` of release 0.4.0 may be an observation or a guess.
-    seen: kind === undefined ? finding.cause : finding.seen,
+    seen: finding.seen,
     tested,
     because,
     possible,
@@ -86,7 +85,7 @@ function ofFinding(finding: Finding, { cluster, flows }: Data): Problem {
   return { ...problem, flows: flows.filter(isOwn).sort(worstFirst) };
 }
 
-/** Release 0.4.0 has the names only in its texts. */
+/** Some findings have the names only in their texts. */
 function namesOf({ about, flow, subject, affects = '' }: Finding, { services, nodes }: ClusterState): string[] {
   if (about !== undefined) return [...(about.services ?? []), ...(about.nodes ?? [])];
   if (flow !== undefined) return [];

@@ -10,7 +10,6 @@ const measured: NodeUsage = {
   hostname: 'node1',
   usage: { ...host, tasks: ['a', 'b'].map((id) => ({ id, memoryBytes: 20 * mebibyte, cpus: 0.125 })) },
 };
-const earlier: NodeUsage = { id: '2', hostname: 'node2', usage: host };
 const silent: NodeUsage = { id: '3', hostname: 'node3', problem: 'it does not answer' };
 
 test('the use of a service is the sum of its tasks', () => {
@@ -23,9 +22,9 @@ test('the use of a service is the sum of its tasks', () => {
 
 test('tasks that were not measured are not counted as zero', () => {
   assert.equal(
-    serviceReadings({ running: 4 }, { nodes: [measured, earlier, silent] }).gap,
-    'Measured 2 of 4 tasks. node2: it runs an earlier Skein. node3: it does not answer.',
+    serviceReadings({ running: 4 }, { nodes: [measured, silent] }).gap,
+    'Measured 2 of 4 tasks. node3: it does not answer.',
   );
-  const { memory, cpu } = serviceReadings({ running: 1, limits: { cpus: 1 } }, { nodes: [earlier] });
+  const { memory, cpu } = serviceReadings({ running: 1, limits: { cpus: 1 } }, { nodes: [silent] });
   assert.deepEqual([memory, cpu], ['unknown, no limit', 'unknown, limit 1 CPU']);
 });

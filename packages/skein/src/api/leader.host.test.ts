@@ -3,6 +3,7 @@ import { request } from 'node:http';
 import { duplexPair } from 'node:stream';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { SkeinError } from '../base/index.ts';
 import { noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup } from '../swarm/node/types.ts';
 import { FakeEngine } from './testing/fake-engine.ts';
@@ -93,18 +94,18 @@ test("without a leader, requests about the cluster fail with Docker's message, a
   assert.deepEqual([info.Swarm.Error, info.Swarm.ControlAvailable], [message, true]);
 });
 
-test('a request waits for the next leader if the former one gives up early, as 0.1.0 does', async (t) => {
+test('a request waits for a leader whose release is too old, and is never sent to it', async (t) => {
   const { leader, follower } = await startManagers(t);
-  const refusals = [noLeader()];
-  leader.swarm.group = {
+  const { connectLeader } = follower.swarm.group ?? assert.fail();
+  const tooOld = new SkeinError('FailedPrecondition', 'the leader node1 runs Skein 0.4.0');
+  const answers = [tooOld, noLeader(), tooOld];
+  follower.swarm.group = {
     ...settled,
-    current: async () => {
-      if (refusals.length > 0) throw refusals.pop();
-    },
+    connectLeader: (signal) => (answers.length > 0 ? Promise.reject(answers.shift()) : connectLeader(signal)),
   };
-  const created = await follower.request('POST', '/services/create', serviceSpec);
-  assert.deepEqual([created.status, refusals], [201, []], created.text);
-  assert.equal(((await leader.request('GET', '/services')).json as unknown[]).length, 1);
+  assert.deepEqual((await follower.request('POST', '/services/create', serviceSpec)).json, { message: tooOld.message });
+  assert.deepEqual((await leader.request('GET', '/services')).json, []);
+  assert.equal((await follower.request('POST', '/services/create', serviceSpec)).status, 201);
 });
 
 test('a request whose effect is unknown is not sent again', async (t) => {

@@ -3,16 +3,15 @@
  * another manager leads, the same request goes to the leader's engine, and its answer to the client.
  */
 import { type IncomingMessage, request as sendRequest } from 'node:http';
-import { type Duplex, Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
+import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RpcError, SkeinError, withTimeout } from '../base/index.ts';
+import { hasCode, RpcError, SkeinError, withTimeout } from '../base/index.ts';
 import { retryMs } from '../base/time/retry.ts';
 import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
 import { type Role, roleShape } from './access/roles.ts';
 import type { RequestBody } from './body.ts';
-import type { Call, Handler, LeaderResponse, Reply } from './types.ts';
+import type { Call, Handler, Reply } from './types.ts';
 
 /** Marks an answer of a manager that does not lead, and has changed nothing. */
 const notLeader = 'skein-not-leader';
@@ -29,7 +28,7 @@ export const whoHeader = 'skein-who';
 
 /** Requests that only concern the cluster. The leader accepts no others from managers. */
 const clusterPath =
-  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|defaults\/[^/]+|grants(\/revoke)?|https(\/(renew|settings))?|rebalance|webhook(\/test)?|stacks\/check|swarm\/(network|remote-containers)))$/;
+  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|grants(\/revoke)?|https(\/(renew|settings))?|rebalance|webhook(\/test)?|stacks\/check|swarm\/(network|remote-containers)))$/;
 /** These also have answers without a leader: a host has networks of its own. */
 const mixedPath = /^\/networks(\/.*)?$/;
 
@@ -121,22 +120,26 @@ export async function askLeader(
   call: Pick<Call, 'method' | 'headers' | 'signal'>,
   { url, body }: OriginalRequest,
   patience: AbortSignal,
-): Promise<LeaderResponse | undefined> {
+): Promise<IncomingMessage | undefined> {
   const bytes = await body.bytes();
+  let refusal: unknown;
   while (!patience.aborted) {
     let connection: Duplex | undefined;
     try {
       connection = await group.connectLeader(patience);
     } catch (error) {
       call.signal.throwIfAborted();
-      if (error instanceof RpcError) throw error;
+      if (error instanceof RpcError) throw refusal ?? error;
+      // A leader that was just upgraded still has its former description.
+      if (hasCode(error, 'FailedPrecondition')) refusal = error;
       await sleep(retryMs.immediate);
       continue;
     }
     if (connection === undefined) return undefined;
     try {
-      const response = await unlessDeposed(await send(connection, call, url, bytes));
-      if (response !== undefined) return response;
+      const response = await send(connection, call, url, bytes);
+      if (response.headers[notLeader] === undefined) return response;
+      response.destroy();
     } catch (error) {
       call.signal.throwIfAborted();
       if (call.method !== 'GET') throw lostLeadership(error);
@@ -144,17 +147,7 @@ export async function askLeader(
     await sleep(retryMs.immediate);
   }
   call.signal.throwIfAborted();
-  throw noLeader();
-}
-
-/** @returns undefined if the manager no longer leads, and so has changed nothing. */
-async function unlessDeposed(response: IncomingMessage): Promise<LeaderResponse | undefined> {
-  const { statusCode, headers } = response;
-  if (headers[notLeader] !== undefined) return void response.destroy();
-  if (statusCode !== 500) return response;
-  // 0.1.0 gives up after 3 s without a leader, and an election can take longer.
-  const body = await buffer(response);
-  return body.includes(noLeader().message) ? undefined : Object.assign(Readable.from(body), { statusCode, headers });
+  throw refusal ?? noLeader();
 }
 
 function send(

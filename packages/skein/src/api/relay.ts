@@ -20,7 +20,7 @@ const relayChannel = 'engine';
 /** From the node that answers. One HTTP request follows: in frames if this has a payload, or else on the raw connection. */
 const opened = 1;
 
-/** Without a task, a worker asks. 0.4.0 ignores `framed`. */
+/** Without a task, a worker asks. */
 const requestShape = z.object({
   taskId: z.string().optional(),
   role: roleShape.optional(),
@@ -62,10 +62,7 @@ async function askNode(engine: Engine, task: Task, call: Call, url: string, role
   if (node === undefined || node.status?.state === NodeStatus_State.DOWN)
     throw new SkeinError('Unavailable', `${where}, which is down`);
   if (!hasFeature(node, 'engine-relay'))
-    throw new SkeinError(
-      'NotFound',
-      `No such container: ${where}, which has dockerd or an earlier release of Skein: run the command there`,
-    );
+    throw new SkeinError('NotFound', `No such container: ${where}, which has dockerd: run the command there`);
   return await ask(engine, node.id, { taskId: task.id, ...(role && { role }) }, call, url).catch((cause: unknown) => {
     throw new SkeinError('Unavailable', `${where}, which does not answer: ${errorText(cause)}`, { cause });
   });
@@ -82,8 +79,8 @@ async function ask({ nodes }: Engine, nodeId: string, request: RelayRequest, cal
       call.signal,
     ),
   );
-  const isFramed = (await channel.expect(opened)).length > 0;
-  const connection = isFramed ? framedConnectionOf(channel) : await connectionOf(channel);
+  await channel.expect(opened);
+  const connection = isUpload ? framedConnectionOf(channel) : await connectionOf(channel);
   const { connection: _c, upgrade: _u, expect: _e, ...headers } = call.headers;
   const sent = sendRequest({ createConnection: () => connection, method: call.method, path: url, headers });
   // A later failure ends the answer's stream.

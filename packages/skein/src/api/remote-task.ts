@@ -1,6 +1,5 @@
 import { ignoring } from '../base/index.ts';
 import type { Task } from '../base/swarmkit/gen/objects_pb.js';
-import { hasDefault } from '../swarm/manager/index.ts';
 import type { Engine } from './types.ts';
 
 /**
@@ -12,7 +11,7 @@ export function remoteTask({ runtime, swarm }: Engine, reference: string): Task 
   const { controlAvailable, nodeId } = swarm.status();
   if (!controlAvailable) return undefined;
   return swarm.control().store.view((tx) => {
-    if (!hasDefault(tx, 'remote-containers')) return undefined;
+    if (!tx.list('cluster')[0]?.answersForTasks) return undefined;
     const task = /^[0-9a-f]{12,64}$/.test(reference)
       ? tx.list('task').find(({ status }) => status?.container?.containerId.startsWith(reference))
       : tx.findByName('task', reference.replace(/^\//, ''));

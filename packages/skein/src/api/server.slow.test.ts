@@ -13,7 +13,6 @@ import {
   FakeEngine,
   fakeBuilder,
   fakeBuildKit,
-  fakeDefaults,
   fakeDiagnosis,
   fakeOverlay,
   fakeStandalone,
@@ -66,21 +65,6 @@ describe('the HTTP server', () => {
       [missing.status, missing.json, missing.headers['api-version']],
       [404, { message: 'page not found' }, '1.52'],
     );
-  });
-
-  it('refuses an unclean path of an earlier skein, which would take a redirect for success', async () => {
-    await using engine = await FakeEngine.start();
-    for (const [path, headers, status] of [
-      ['/v1.51/containers/%2Fweb/stop', 'Host: skein', '400'],
-      ['/v1.51/containers/%2Fweb/stop', 'Host: 192.0.2.1:2376', '400'],
-      ['/_ping/../swarm', 'Host: skein', '400'],
-      ['/v1.51/containers/%2Fweb/stop', 'Host: skein\r\nUser-Agent: Skein-Client', '301'],
-      // dockerode names no agent either, and follows redirects.
-      ['/v1.51/containers//web/stop', 'Host: localhost', '301'],
-    ]) {
-      const answer = await raw(engine.socketPath, `POST ${path} HTTP/1.1\r\n${headers}\r\nConnection: close\r\n\r\n`);
-      assert.equal(String(answer).split(' ')[1], status, `${path} ${headers}`);
-    }
   });
 
   it("serves API versions 1.24 to 1.52 and rejects others in dockerd's words", async () => {
@@ -239,7 +223,6 @@ describe('the HTTP server', () => {
         settings: plainSettings,
         started: new Date(),
       },
-      defaults: fakeDefaults,
       diagnosis: fakeDiagnosis,
       usage: fakeUsage,
       tracer: { trace: () => Promise.reject(new Error()) },

@@ -19,7 +19,6 @@ import { answer, type Client } from './answer.ts';
 import { RequestBody } from './body.ts';
 import { httpStatus, invalid } from './errors.ts';
 import { checkForwarded, forwardedRole, notLeaderHeader } from './leader.ts';
-import { serveDefaults } from './node-defaults.ts';
 import { serveDisk } from './node-disk.ts';
 import { serveRelays } from './relay.ts';
 import { apiVersion, createRouter, type Router } from './router.ts';
@@ -28,7 +27,7 @@ import { ApiRequest, Handover, type ParserError } from './sessions.ts';
 import { claimSocket, listen, shareSocket } from './socket.ts';
 import { rawStream, write } from './streams.ts';
 import type { Call, Engine, EngineOptions, EngineServer, Reply, Route, StreamFailure, TcpListener } from './types.ts';
-import { ignoresRedirects, readUrl } from './url.ts';
+import { readUrl } from './url.ts';
 import { publishClusterEvents } from './views/cluster-events.ts';
 import { refuseWebPages } from './web-pages.ts';
 import { forwardedName, nameOf } from './who.ts';
@@ -111,7 +110,6 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
     relays.emit('connection', connection);
   });
   serveDisk(options);
-  serveDefaults(options);
   serveGrants(options);
   const stopEvents = publishClusterEvents(options);
   let closing: Promise<void> | undefined;
@@ -124,8 +122,8 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
 }
 
 /** Proxies such as Portainer pass on the routes that they do not know, whoever asks. */
-function refuseOwnRoutes({ defaults }: Engine, { path }: Route): void {
-  if (path.startsWith('/skein/') && defaults.has('limit-docker-socket'))
+function refuseOwnRoutes({ host }: Engine, { path }: Route): void {
+  if (path.startsWith('/skein/') && host.settings.limitsDockerSocket)
     throw new SkeinError(
       'PermissionDenied',
       `docker.sock does not serve Skein's own routes, such as ${path}: use /run/skein.sock`,
@@ -263,10 +261,6 @@ class Dispatcher {
       const url = readUrl(request.url ?? '/');
       if (url.kind === 'invalid') throw invalid(url.reason);
       if (request.method === 'OPTIONS' && (url.kind === 'clean' || request.url === '*')) return void response.end();
-      if (url.kind === 'unclean' && ignoresRedirects(request))
-        throw invalid(
-          `invalid path ${request.url}: leave the slashes and dots out of the name, or upgrade the command skein`,
-        );
       if (url.kind === 'unclean')
         return void response.writeHead(301, { Location: url.location, 'Content-Length': 0 }).end();
       const query = new URLSearchParams(url.query);

@@ -2,7 +2,6 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import type { PeerInfo } from '@skein/gossip';
-import type { DefaultName } from '../base/defaults.ts';
 import type { EventBus, Logger } from '../base/index.ts';
 import type { NodeNetworks } from '../net/local/index.ts';
 import type { OverlayDriver } from '../net/overlay/types.ts';
@@ -31,7 +30,7 @@ import type { Admission, Role } from './access/roles.ts';
 
 /** Skein's version, for /version and the Server header. */
 export interface ProductVersion {
-  /** `0.1.0` */
+  /** Such as `1.2.0`. */
   readonly version: string;
   readonly gitCommit: string;
   /** RFC 3339. */
@@ -48,19 +47,19 @@ export interface HostFacts {
   readonly labels: readonly string[];
   readonly debug: boolean;
   readonly settings: EngineSettings;
-  /** About the settings. */
-  readonly warnings?: readonly string[];
   /** When the daemon started. */
   readonly started: Date;
 }
 
-/** Settings of the daemon that /info shows. */
+/** Settings of the daemon that the API uses. */
 export interface EngineSettings {
   readonly logDriver: string;
   /** Name → program. */
   readonly runtimes: Readonly<Record<string, string>>;
   readonly defaultRuntime: string;
   readonly cdiDirectories?: readonly string[];
+  readonly limitsDockerSocket: boolean;
+  readonly reportsAsDocker: boolean;
   readonly mirrors: readonly string[];
   readonly insecureRegistries: readonly string[];
   readonly httpProxy: string;
@@ -144,14 +143,6 @@ export interface EngineOptions {
   readonly logger: Logger;
   readonly version: ProductVersion;
   readonly host: HostFacts;
-  /** The defaults of this host. */
-  readonly defaults: {
-    readonly release: string;
-    has(name: DefaultName<'host'>): boolean;
-    chosen(name: DefaultName<'host'>): boolean | undefined;
-    adopt(release: string): Promise<void>;
-    problem(): Promise<string>;
-  };
   readonly diagnosis: Diagnosis;
   readonly usage: Pick<ClusterUsage, 'own' | 'report' | 'ofService'>;
   readonly tracer: Pick<Tracer, 'trace'>;
@@ -223,13 +214,11 @@ export type StreamWriter = (response: ServerResponse, signal: AbortSignal) => Pr
 /** Uses a connection that has left HTTP. */
 export type RawSession = (connection: Duplex, signal: AbortSignal) => Promise<void>;
 
-export type LeaderResponse = Readable & Pick<IncomingMessage, 'statusCode' | 'headers'>;
-
 /** `Answer` is the type of its JSON. */
 export type Reply<Answer = unknown> =
   | { readonly kind: 'json'; readonly status: number; readonly value: Answer }
   /** The leader's answer. */
-  | { readonly kind: 'forwarded'; readonly response: LeaderResponse }
+  | { readonly kind: 'forwarded'; readonly response: IncomingMessage }
   | { readonly kind: 'text'; readonly status: number; readonly text: string; readonly headers?: Record<string, string> }
   | { readonly kind: 'empty'; readonly status: number; readonly headers?: Record<string, string> }
   | {

@@ -2,7 +2,6 @@
  * Reads a request's URL as dockerd does. A proxy in front of the engine allows requests by their URL. So the engine serves
  * only the path that the proxy has seen, and redirects every other spelling: the proxy then judges the next request.
  */
-import type { IncomingMessage } from 'node:http';
 import { posix } from 'node:path';
 
 export type RequestUrl =
@@ -29,15 +28,6 @@ export function readUrl(url: string): RequestUrl {
   if (clean !== bytes) return { kind: 'unclean', location: origin + escaped(clean) + search };
   const segments = sent.split('/').map((segment) => Buffer.from(unescaped(segment), 'latin1').toString());
   return { kind: 'clean', path: segments.join('/'), segments, query: search.slice(1) };
-}
-
-/**
- * Recognises the command `skein` of 0.3.0 and earlier, which takes a redirect for success. It names no agent. On a socket
- * or over ssh, its host is `skein`. Over TCP, only the encoded slash in a name tells it from dockerode, which needs the redirect.
- * Any client can pretend to be it, so it must not be served instead.
- */
-export function ignoresRedirects({ headers, url = '' }: IncomingMessage): boolean {
-  return headers['user-agent'] === undefined && (headers.host === 'skein' || /^\/v1\.\d+\/[^?]*%2F/.test(url));
 }
 
 /** @returns one character for each byte, because a path need not be UTF-8. */

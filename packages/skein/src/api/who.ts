@@ -6,7 +6,6 @@ import { userOf } from '../base/host/socket-user.ts';
 import type { Client } from './answer.ts';
 import { whoHeader } from './leader.ts';
 
-/** A manager of an earlier release names nobody. */
 export const forwardedName = (headers: IncomingHttpHeaders): string => decode(String(headers[whoHeader] ?? 'unknown'));
 
 /** @returns the name of the grant, or the user of a Unix socket, which ssh also uses, or else the way to the daemon. */

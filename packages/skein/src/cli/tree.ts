@@ -19,12 +19,6 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
     load: () => compose(),
   },
   { section: 'swarm', name: 'config', summary: 'Manage Swarm configs', load: () => objects('config') },
-  {
-    section: 'swarm',
-    name: 'defaults',
-    summary: 'Compare and adopt the defaults of a release',
-    load: () => defaults(),
-  },
   { section: 'swarm', name: 'https', summary: 'Manage the names and certificates of HTTPS', load: () => https() },
   { section: 'swarm', name: 'node', summary: 'Manage Swarm nodes', load: () => node() },
   { section: 'swarm', name: 'policy', summary: 'Explain the policy between services', load: () => policy() },
@@ -38,7 +32,6 @@ const cluster = async () => (await import('./commands/cluster/index.ts')).cluste
 const compose = async () => (await import('./commands/compose.ts')).composeCommands;
 const container = async () => (await import('./commands/container/index.ts')).containerCommands;
 const context = async () => (await import('./commands/context.ts')).contextCommands;
-const defaults = async () => (await import('./commands/defaults.ts')).defaultsCommands;
 const https = async () => (await import('./commands/https.ts')).httpsCommands;
 const image = async () => {
   const [{ build }, { imageCommands }] = await Promise.all([

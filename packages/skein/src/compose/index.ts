@@ -9,7 +9,7 @@
  * This file loads yaml and zod. Commands that read no files import `stack-objects.ts` and `deploy/` directly.
  */
 
-export { checkServices, refuseMistakes } from './convert/check.ts';
+export { checkServices } from './convert/check.ts';
 export { checkAsManager } from './convert/manager-checks.ts';
 export { deployStack } from './deploy/deploy.ts';
 export { loadStack } from './read/load.ts';

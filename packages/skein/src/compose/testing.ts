@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { checkServices, refuseMistakes } from './convert/check.ts';
+import { checkServices } from './convert/check.ts';
 import { fileSpec, networkRequest, usedNetworks } from './convert/objects.ts';
 import { serviceSpec } from './convert/service.ts';
 import { loadStack, type Stack } from './read/load.ts';
@@ -44,7 +44,6 @@ export class ProjectFolder implements Disposable {
     const stack = await loadStack(surroundings, paths, { stack: 'app', ...options }).finally(() =>
       process.chdir(before),
     );
-    refuseMistakes(stack);
     checkServices(stack);
     const printed = yamlText(stackDocument(stack, true));
     return { stack, printed, effect: effectOf(stack), warnings };

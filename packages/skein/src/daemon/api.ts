@@ -28,7 +28,7 @@ export async function openApi(
   { swarm, taskExecs, nodeVolumes, diagnosis, verdicts, isSpareImage }: SwarmParts,
   { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
 ): Promise<void> {
-  const { parts, isPurge, settings, live, paths, layout, defaults, stored, keeper, events, logger, log } = daemon;
+  const { parts, isPurge, settings, live, paths, layout, stored, keeper, events, logger, log } = daemon;
   const { socketPath, tcp } = listenAddresses(settings);
   const lab: LabControls = {
     pauseRepairs: (isPaused) => overlay.pauseRepairs(isPaused),
@@ -107,12 +107,8 @@ export async function openApi(
       get settings() {
         return engineSettings(live.current);
       },
-      get warnings() {
-        return defaults.warnings();
-      },
       started: new Date(),
     },
-    defaults,
     diagnosis,
     usage: new ClusterUsage({
       queries: diagnosis.queries,
@@ -130,7 +126,7 @@ export async function openApi(
   if (isPurge) return;
   parts.use(
     new DiskCleaner({
-      isOn: () => defaults.has('disk-cleanup'),
+      isOn: () => live.current['disk-cleanup'],
       space: (what) => spaceOf(daemon, what),
       builder,
       images: runtime.images.spare,
@@ -142,27 +138,27 @@ export async function openApi(
   await keeper.start();
   const renewMounts = async () =>
     renewSocketMounts(await runtime.list(), [socketPath, ...keeper.sides.paths], log('keeper'));
-  // A socket of its own stays until the daemon stops. It serves all routes while the default is off.
+  // A socket of its own stays until the daemon stops. It serves all routes while the limit is off.
   const followLimit = async (): Promise<void> => {
     if (!usesDockerSocket(socketPath) || keeper.sides.paths.includes(dockerSocketPath)) return;
     const fd = await openLimitedSocket(daemon, socketPath);
     if (fd === undefined) {
-      if (!defaults.has('limit-docker-socket')) await linkDockerSocket(socketPath, dockerSocketPath, logger);
+      if (!live.current['limit-docker-socket']) await linkDockerSocket(socketPath, dockerSocketPath, logger);
       return;
     }
     await engine.serveSide('docker', fd);
     keeper.renew();
     await renewMounts();
   };
-  parts.use(await defaults.follow(followLimit));
+  parts.use(await live.follow(followLimit));
   void renewMounts().catch((err: unknown) => logger.warn({ err }, "cannot give containers the API's socket again"));
 }
 
 /** A daemon with an address of its own, perhaps the second one of this host, listens only there. */
 const usesDockerSocket = (socketPath: string): boolean => socketPath === defaultSocketPath;
 
-async function openLimitedSocket({ keeper, settings, defaults, logger }: DaemonProcess, apiSocket: string) {
-  if (!defaults.has('limit-docker-socket') || !usesDockerSocket(apiSocket)) return undefined;
+async function openLimitedSocket({ keeper, settings, live, logger }: DaemonProcess, apiSocket: string) {
+  if (!live.current['limit-docker-socket'] || !usesDockerSocket(apiSocket)) return undefined;
   return await openDockerSocket(keeper, { apiSocket, group: settings.group, path: dockerSocketPath }, logger);
 }
 

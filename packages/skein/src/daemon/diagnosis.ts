@@ -56,7 +56,6 @@ type Identity = Pick<NodeIdentity, 'nodeId' | 'credentials' | 'onChange'>;
 
 export interface DiagnosisParts extends Omit<FactSources, 'running' | 'node' | 'nodes' | 'cluster' | 'clients'> {
   readonly runtime: ContainerRuntime;
-  readonly hasFullDockerSocket?: () => boolean;
   readonly hostname: string;
   readonly watch: Pick<HostWatch, 'usage' | 'condition' | 'unfit'>;
   /** For the webhook. */
@@ -319,21 +318,14 @@ function wantedPolicy(swarm: SwarmNode): NonNullable<ClusterFacts['policy']> {
   return { version: currentRules(store).version, warnings: store.view(policyWarnings) };
 }
 
-async function confinementOf({
-  runtime,
-  hasFullDockerSocket,
-}: DiagnosisParts): Promise<NonNullable<HostFacts['confinement']>> {
+async function confinementOf({ runtime }: DiagnosisParts): Promise<NonNullable<HostFacts['confinement']>> {
   const exposed = [];
-  const withSocket: string[] = [];
-  for (const { Name, State, Config, Mounts, given } of await runtime.list()) {
+  for (const { Name, State, Config, given } of await runtime.list()) {
     const lacks = State.Running ? await missingProtections(given.hostConfig, State.Pid) : [];
     const service = Config.Labels['com.docker.swarm.service.name'] ?? '';
     if (lacks.length > 0) exposed.push({ name: Name.slice(1), service, lacks });
-    if (State.Running && Mounts.some(({ Source }) => /^(\/var)?\/run\/docker\.sock$/.test(Source)))
-      withSocket.push(service || Name.slice(1));
   }
-  const withOwnRoutes = withSocket.length > 0 && hasFullDockerSocket?.() ? withSocket : [];
-  return { exposed, withOwnRoutes, lacksAppArmorParser: (await hostAppArmor.support()) === 'no parser' };
+  return { exposed, lacksAppArmorParser: (await hostAppArmor.support()) === 'no parser' };
 }
 
 async function runningOf(runtime: ContainerRuntime): Promise<ReadonlyMap<string, RunningContainer>> {

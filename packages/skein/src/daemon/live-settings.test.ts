@@ -21,7 +21,6 @@ test('a seccomp profile whose file disappears stays in use, also after a reload'
     events: new EventBus(),
     logger: silentLogger(),
     engine: { id: '', name: '' },
-    changed: () => undefined,
   });
   rmSync(profile);
   live.reload();

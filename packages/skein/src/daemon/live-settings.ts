@@ -1,5 +1,5 @@
 /** The settings of a running daemon. SIGHUP reads the configuration file again, as with dockerd. */
-import { type EventBus, errorText, type Logger } from '../base/index.ts';
+import { type EventBus, errorText, type Logger, SerialQueue } from '../base/index.ts';
 import type { ContainerDefaults } from '../runtime/container/index.ts';
 import { type ConfigurationSource, reloadSettings, type Settings } from './configuration/index.ts';
 import { checkSettings, containerDefaults } from './translate.ts';
@@ -12,13 +12,15 @@ export interface LiveSettingsOptions {
   readonly logger: Logger;
   /** For the event. */
   readonly engine: { readonly id: string; readonly name: string };
-  /** Called after each reload. */
-  readonly changed: (settings: Settings) => void;
 }
+
+type Apply = (settings: Settings) => void | Promise<void>;
 
 export class LiveSettings implements Disposable {
   readonly #options: LiveSettingsOptions;
   readonly #reload = (): void => this.reload();
+  readonly #followers = new Set<Apply>();
+  readonly #queue = new SerialQueue('the reloaded settings');
   #current: Settings;
   /** Kept, because their files may disappear later. */
   #defaults: ContainerDefaults;
@@ -38,15 +40,27 @@ export class LiveSettings implements Disposable {
     return this.#defaults;
   }
 
+  /** For a part that does not read `current` each time. Calls `apply` now, and after each reload. */
+  async follow(apply: Apply): Promise<Disposable> {
+    await this.#queue.run(async () => {
+      await apply(this.#current);
+      this.#followers.add(apply);
+    });
+    return { [Symbol.dispose]: () => void this.#followers.delete(apply) };
+  }
+
   /** An invalid file changes nothing. */
   reload(): void {
-    const { source, events, logger, engine, changed } = this.#options;
+    const { source, events, logger, engine } = this.#options;
     try {
       const { settings, needRestart } = reloadSettings(source, this.#current);
       checkSettings(settings);
       this.#defaults = containerDefaults(settings);
       this.#current = settings;
-      changed(settings);
+      for (const apply of this.#followers)
+        this.#queue
+          .run(async () => apply(this.#current))
+          .catch((error: unknown) => logger.error({ error: errorText(error) }, 'cannot apply the reloaded settings'));
       logger.info('configuration reloaded');
       if (needRestart.length > 0) logger.warn({ keys: needRestart }, 'these settings need a restart of the daemon');
     } catch (error) {

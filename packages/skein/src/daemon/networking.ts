@@ -19,7 +19,7 @@ import type { DaemonProcess } from './process.ts';
 export type Networking = Readonly<Awaited<ReturnType<typeof openNetworking>>>;
 
 export async function openNetworking(daemon: DaemonProcess) {
-  const { parts, settings, paths, layout, namespaceDirectory, defaults, events, log } = daemon;
+  const { parts, settings, paths, layout, namespaceDirectory, live, events, log } = daemon;
   const host = parts.use(NetworkNamespace.current());
   const logger = log('network');
   const separatesLinks = !settings['ip-forward-no-drop'];
@@ -32,7 +32,7 @@ export async function openNetworking(daemon: DaemonProcess) {
   const links = parts.use(new LinkWatch(host, logger, raiseSuspicion));
   const shared = { hostFirewall, links, addressPools, nameservers: hostNameservers, events, logger };
   const fastPath = settings['fast-path'];
-  const cachesFlows = defaults.has('flow-cache');
+  const cachesFlows = settings['flow-cache'];
   const overlay = parts.use(
     createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath, cachesFlows }),
   );
@@ -61,10 +61,10 @@ export async function openNetworking(daemon: DaemonProcess) {
     }),
   );
   const followFlowCache = (): void => {
-    overlay.setCachesFlows(defaults.has('flow-cache'));
-    balancer.flowCache.setOn(defaults.has('flow-cache'));
+    overlay.setCachesFlows(live.current['flow-cache']);
+    balancer.flowCache.setOn(live.current['flow-cache']);
   };
-  parts.use(await defaults.follow(followFlowCache));
+  parts.use(await live.follow(followFlowCache));
   const namespaces = new ContainerNamespaces(namespaceDirectory);
   const defaultId = predefinedId({ host: { id: daemon.stored.engineId } }, 'bridge');
   const defaultNetwork = { address: settings.bip, mtu: settings.mtu };

@@ -7,7 +7,6 @@ import { layoutOf, lockDataRoot } from '../base/state/index.ts';
 import { type ConfigurationSource, readSettings } from './configuration/index.ts';
 import { preferDaemon } from './cpu-share.ts';
 import { dockerSocketPath } from './docker-socket.ts';
-import { HostDefaults, markIfNew } from './host-defaults.ts';
 import { IdleCollector } from './idle-collector.ts';
 import { Keeper } from './keeper/index.ts';
 import { listenAddresses } from './listen.ts';
@@ -47,7 +46,6 @@ export async function openProcess(
   parts.use(lockDataRoot(paths.dataRoot, paths.execRoot));
   const layout = layoutOf(paths.dataRoot);
   if (purpose === 'serve') refuseOutdatedCopy(paths, log('state'));
-  markIfNew(layout);
   const stored = await openStoredState(paths, log('state'), isPurge);
   if (purpose === 'serve') await preferDaemon(settings['cgroup-parent'], log('daemon'));
   parts.use(new IdleCollector());
@@ -59,17 +57,12 @@ export async function openProcess(
   }
   const events = new EventBus();
   const engine = { id: stored.engineId, name: hostname() };
-  const changed = (fresh: typeof settings): void => {
-    setLevel(logLevelOf(fresh));
-    defaults.reloaded();
-  };
-  const live = parts.use(new LiveSettings({ source, settings, events, logger: log('daemon'), engine, changed }));
-  const defaults: HostDefaults = new HostDefaults(layout, live, log('daemon'));
+  const live = parts.use(new LiveSettings({ source, settings, events, logger: log('daemon'), engine }));
+  parts.use(await live.follow((fresh) => setLevel(logLevelOf(fresh))));
   await (isPurge ? keeper.dismiss() : keeper.takeOver());
   if (purpose === 'serve') await prepareServiceSockets(keeper, paths.execRoot);
-  for (const warning of defaults.warnings()) log('daemon').warn(warning);
   const use = purpose === 'stop-on-copy' ? undefined : new UseRecord(paths, settings.containerd ?? '', log('state'));
-  const places = { paths, layout, defaults, use, namespaceDirectory: join(paths.execRoot, 'netns') };
+  const places = { paths, layout, use, namespaceDirectory: join(paths.execRoot, 'netns') };
   const stop = { isRestart: false };
   return { ...places, parts, isPurge, settings, live, stored, keeper, events, loop, logger, log, reportReady, stop };
 }

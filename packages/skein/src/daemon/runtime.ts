@@ -13,7 +13,7 @@ import type { DaemonProcess } from './process.ts';
 import type { SwarmParts } from './swarm.ts';
 import { registrySettings } from './translate.ts';
 
-export async function openRuntime({ parts, paths, layout, live, defaults, use, events, log }: DaemonProcess) {
+export async function openRuntime({ parts, paths, layout, live, use, events, log }: DaemonProcess) {
   const { containerd, 'cgroup-parent': cgroupParent } = live.current;
   const runtime = await openContainerRuntime({
     stateDirectory: layout.containers,
@@ -23,11 +23,7 @@ export async function openRuntime({ parts, paths, layout, live, defaults, use, e
     events,
     logger: log('container'),
     ...(cgroupParent ? { cgroupParent } : {}),
-    defaults: () => ({
-      ...live.defaults,
-      rotatesLogs: defaults.has('log-rotation'),
-      hasDockerCgroups: defaults.has('report-as-docker'),
-    }),
+    defaults: () => live.defaults,
     registries: () => registrySettings(live.current),
     openDatagrams: (path) => new UnixDatagramClient(path),
   });
@@ -38,11 +34,11 @@ export async function openRuntime({ parts, paths, layout, live, defaults, use, e
   let layerFiles: Disposable | undefined;
   parts.defer(() => layerFiles?.[Symbol.dispose]());
   const followReport = async (): Promise<void> => {
-    const ids = defaults.has('report-as-docker') ? (await runtime.list()).map(({ Id }) => Id) : undefined;
+    const ids = live.current['report-as-docker'] ? (await runtime.list()).map(({ Id }) => Id) : undefined;
     layerFiles?.[Symbol.dispose]();
     layerFiles = ids && keepLayerFiles(paths.dataRoot, ids, events, log('container'));
   };
-  parts.use(await defaults.follow(followReport));
+  parts.use(await live.follow(followReport));
   return runtime;
 }
 

@@ -1,11 +1,10 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { lackOf } from '../base/host/disk-space.ts';
 import { collectAtSteadyGrowth } from '../base/host/garbage.ts';
 import { allowancePlugins, systemClock } from '../base/index.ts';
-import { defaultsPlugin } from '../base/swarmkit/features.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../net/cluster/index.ts';
 import { hostRoutes } from '../net/links/index.ts';
 import { DiskSurvey, HostWatch } from '../observe/index.ts';
@@ -22,10 +21,8 @@ import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { spaceOf } from './disk-space.ts';
-import { dockerSocketPath, isLinked } from './docker-socket.ts';
 import { hostIdOf } from './host-id.ts';
 import { placeStore, readHang } from './keeper/index.ts';
-import { defaultSocketPath } from './listen.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import { openVerdicts, policyFacts, policyPlugins } from './policy.ts';
@@ -44,7 +41,7 @@ export async function openSwarm(
   networking: Networking,
   beforeLeaving: () => Promise<void>,
 ) {
-  const { parts, settings, defaults, keeper, log } = daemon;
+  const { parts, settings, log } = daemon;
   const { host, overlay, network, policy } = networking;
   const logger = log('executor');
   const attachments = new Attachments(logger);
@@ -62,7 +59,7 @@ export async function openSwarm(
       logger: log('host'),
     }),
   );
-  const cleansUp = (): boolean => defaults.has('disk-cleanup');
+  const cleansUp = (): boolean => daemon.live.current['disk-cleanup'];
   const survey = parts.use(new DiskSurvey({ dataRoot: daemon.paths.dataRoot, runtime, cleansUp }));
   const diagnosis = parts.use(
     new DaemonDiagnosis({
@@ -78,9 +75,6 @@ export async function openSwarm(
         return { httpProxy, httpsProxy, noProxy };
       },
       blocks: () => daemon.loop.blocks(),
-      hasFullDockerSocket: () =>
-        !(defaults.chosen('limit-docker-socket') === false || defaults.has('limit-docker-socket')) &&
-        (isLinked(defaultSocketPath, dockerSocketPath) || keeper.sides.paths.includes(dockerSocketPath)),
       hang: () => readHang(daemon.paths.execRoot),
       logger: log('diagnosis'),
     }),
@@ -142,12 +136,10 @@ export async function openSwarm(
       engineLabels: () => labelsOf(daemon.live.current),
       morePlugins: () => [
         ...managerPlugins(),
-        defaultsPlugin(defaults.release),
         ...policyFeatures(),
         ...allowancePlugins(settings['service-devices'], settings['service-privileged']),
       ],
       hostNetwork: () => overlay.hostNetwork(addresses.dataPath),
-      adoptDefaults: (release) => defaults.adopt(release),
       genericResources,
       runtime,
       downloadImage: (image, signal, report) => downloads.download(image, signal, report),
@@ -188,6 +180,7 @@ export async function openSwarm(
       },
       afterLeaving: () => removeTaskContainers(runtime, network),
       quotaBytes: settings['swarm-etcd-quota'],
+      hostBeganWithWait: [daemon.layout.newInstallation, daemon.layout.toolDefaults].every(existsSync),
       electionMs: settings['swarm-raft-election-tick'] * 1000,
       localRoutes: () => [...hostRoutes(), ...hostNameservers().map((destination) => ({ destination, device: '' }))],
       hostNetwork: (address) => overlay.hostNetwork(address),

@@ -40,6 +40,8 @@ export function containerDefaults(settings: Settings): ContainerDefaults {
   const limits = Object.entries(settings['default-ulimits']);
   return {
     logConfig: { Type: settings['log-driver'], Config: settings['log-opts'] },
+    rotatesLogs: settings['log-rotation'],
+    hasDockerCgroups: settings['report-as-docker'],
     ulimits: limits.map(([name, { Soft, Hard }]) => ({ Name: name, Soft, Hard })),
     shmSize: settings['default-shm-size'],
     init: settings.init,
@@ -93,6 +95,8 @@ export function engineSettings(settings: Settings): EngineSettings {
     runtimes: runtimesOf(settings),
     defaultRuntime: settings['default-runtime'],
     cdiDirectories: settings['cdi-spec-dirs'],
+    limitsDockerSocket: settings['limit-docker-socket'],
+    reportsAsDocker: settings['report-as-docker'],
     mirrors,
     insecureRegistries: insecure,
     httpProxy: withoutPassword(httpProxy),

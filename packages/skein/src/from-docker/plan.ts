@@ -11,6 +11,7 @@ import { plainDefaults } from '../runtime/container/defaults.ts';
 import type { ContainerDefaults } from '../runtime/container/index.ts';
 import { findEtcd } from '../swarm/replication/index.ts';
 import { containersOf, isInSwarm, type ListedContainer, tasksIn, untilRoleIsSettled } from './api.ts';
+import { hostDefaults, swarmDefaults } from './defaults.ts';
 import { readGracePeriods } from './docker-tasks.ts';
 import { difference, type Finding, objectRefusals, refusal, refusalsOf } from './findings.ts';
 import { findDaemon } from './host/daemon.ts';
@@ -47,6 +48,8 @@ export interface Plan {
   readonly swarm: SwarmState | undefined;
   /** The keys that Skein's configuration file gets. */
   readonly settings: readonly string[];
+  /** What Skein does unlike dockerd from then on. */
+  readonly defaults: readonly string[];
   /** In bytes, at Skein's data root. */
   readonly space: { readonly needed: number; readonly free: number };
   readonly findings: readonly Finding[];
@@ -95,6 +98,7 @@ export async function makePlan(directory: string, dropped: readonly string[], te
     ...(tasks.length > 0 ? refusalsOf('tasks', () => readGracePeriods(swarmDirectory)) : []),
     ...checkBinds(containers, dockerd.record.dataRoot, skeind.record.dataRoot),
   ];
+  const defaults = [...settings.ofHost, ...(swarm?.objects ? swarmDefaults(swarm.objects) : [])];
   const path = skeind.configFile;
   const record: JournalRecord = {
     format: 1,
@@ -109,7 +113,7 @@ export async function makePlan(directory: string, dropped: readonly string[], te
     containers: [],
     tasks: [],
   };
-  return { record, dockerd, inventory, containers, swarm, settings: merged.moved, space, findings };
+  return { record, dockerd, inventory, containers, swarm, settings: merged.moved, defaults, space, findings };
 }
 
 function checkHost(dockerd: FoundDockerd, skeind: FoundEngine, { needed, free }: Plan['space']): Finding[] {
@@ -186,19 +190,24 @@ function checkNode(swarm: SwarmState, { info }: FoundDockerd): Finding[] {
 }
 
 /** Runs the checks of `skein daemon --validate`. @returns also what containers get from the settings. */
-function checkMerged(text: string, configFile: string): { findings: Finding[]; defaults: ContainerDefaults } {
+function checkMerged(
+  text: string,
+  configFile: string,
+): { findings: Finding[]; defaults: ContainerDefaults; ofHost: string[] } {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-settings-'));
   const path = join(directory.path, 'daemon.json');
   writeFileSync(path, text);
   let defaults = plainDefaults;
+  let ofHost: string[] = [];
   const findings = refusalsOf('settings', () => {
     const settings = readSettings({ configFile: path, flags: new Flags(flagTable(daemonFlags())) });
     defaults = containerDefaults(settings);
+    ofHost = hostDefaults(settings);
     checkSettings(settings);
   }).map(({ text: problem }) =>
     refusal(`${problem.replace(path, configFile)}. Set it in ${configFile}, or add --drop-setting KEY`),
   );
-  return { findings, defaults };
+  return { findings, defaults, ofHost };
 }
 
 /** A worker does not know the services, but it knows their containers. */

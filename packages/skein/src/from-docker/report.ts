@@ -26,6 +26,7 @@ export function printPlan(terminal: Terminal, plan: Plan): void {
     ].join(', '),
     ...(settings.length > 0 ? [`settings: ${settings.toSorted().join(', ')}`] : []),
   ]);
+  terminal.section("Skein's defaults", plan.defaults);
   printRestarts(terminal, plan.containers);
   terminal.section('Disk space', [
     `${humanSize(space.needed, 3)} needed in ${record.skeind.dataRoot}, ${humanSize(space.free, 3)} free`,

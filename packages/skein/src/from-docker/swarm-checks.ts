@@ -25,7 +25,7 @@ import type { SwarmObjects, SwarmState } from './swarm/index.ts';
 import { encodeObjects } from './swarm/objects.ts';
 
 /** @returns a store in memory that has these objects. */
-function storeWith(objects: SwarmObjects): Store & Disposable {
+export function storeWith(objects: SwarmObjects): Store & Disposable {
   const store = openStore({ path: ':memory:', logger: silentLogger() });
   store.apply({ version: 1n, revision: 0n, changes: encodeObjects(objects), notes: [] });
   return store;

@@ -1,6 +1,7 @@
 /** Asks all nodes for their facts, and reports what is wrong. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, hasCode, invalid, SkeinError, withTimeout } from '../base/index.ts';
+import { isOutdatedVersion } from '../base/swarmkit/features.ts';
 import type { Queries } from '../swarm/rpc/queries.ts';
 import type { JsonValue, QueriedNode } from '../swarm/rpc/types.ts';
 import type { Experiment } from './doctor/connection-facts.ts';
@@ -81,7 +82,6 @@ export class Doctor {
   constructor(options: DoctorOptions) {
     this.#options = options;
     options.queries.answer(questions.records, async (request, caller) => {
-      // A daemon of an earlier version asks for one network. An empty answer would look like lost records to it.
       if (!Array.isArray(request)) throw invalid('name a list of networks');
       const networkIds = request.map(String);
       if (!networkIds.every((id) => caller.mayAskAbout(id)))
@@ -137,7 +137,6 @@ export class Doctor {
         return (await queries.ask(nodeId, experimentsQuestion, request, limited)) as Experiment[];
       } catch (error) {
         signal.throwIfAborted();
-        // An earlier release does not know the question.
         const cause = { hops: [], tested: [`the client's host has run no trace: ${errorText(error)}`] };
         return orders.map(({ formerName: _, ...ends }) => ({ ...ends, problem: 'unknown', cause }));
       }
@@ -245,6 +244,7 @@ export class Doctor {
     try {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(factsTimeoutMs)]);
       const facts = (await this.#options.queries.ask(nodeId, questions.facts, others, limited)) as HostFacts;
+      if (isOutdatedVersion(facts.product)) return { silent: { ...silent, reason: `it runs Skein ${facts.product}` } };
       const relay = this.#options.queries.relayOf(nodeId);
       return { facts: { ...facts, clockOffsetMs: facts.time - Date.now(), ...(relay !== undefined && { relay }) } };
     } catch (error) {
@@ -264,7 +264,7 @@ export class Doctor {
       return isUnfit(condition) ? condition : undefined;
     } catch {
       signal.throwIfAborted();
-      // An earlier release does not know the question. The error of the facts is reported anyway.
+      // The error of the facts is reported anyway.
       return undefined;
     }
   }

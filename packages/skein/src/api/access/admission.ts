@@ -72,13 +72,13 @@ async function askSwarm(engine: Engine, claim: Claim, signal: AbortSignal): Prom
       }
     }
     if (remoteManagers.length > 0 && reasons.length === 0)
-      return claim.role ? { role: claim.role } : { refusal: 'no manager knows grants: upgrade Skein there' };
+      return claim.role ? { role: claim.role } : { refusal: 'the managers run dockerd, which keeps no grants' };
     if (!signal.aborted || problem === '') problem = reasons.join('; ') || error || 'this node knows no manager';
   }
   throw new SkeinError('Unavailable', problem);
 }
 
-/** @returns undefined if the manager keeps no grants, because it is a dockerd or has an earlier release. */
+/** @returns undefined if the manager keeps no grants, because it is a dockerd. */
 async function askManager(
   { nodes: { channels } }: Engine,
   { nodeId, address }: { nodeId: string; address: string },

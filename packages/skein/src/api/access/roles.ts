@@ -30,7 +30,6 @@ export const roleShape = z.discriminatedUnion('Role', [
     Name: roleName,
     Stacks: z.array(roleName).min(1).max(100),
     Networks: z.array(network).max(100).default([]),
-    // Earlier releases refuse a role with these members, so they are absent if they are empty.
     Domains: z.array(domain).min(1).max(100).exactOptional(),
     Volumes: names.exactOptional(),
     Secrets: names.exactOptional(),

@@ -1,9 +1,8 @@
 /** Decides which registry login is stored with a service's spec. */
-import { hasFeature, SkeinError } from '../../base/index.ts';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { decodeRegistryAuth, registryOfLogin, sourceOf } from '../../runtime/container/index.ts';
 import { containerOf } from '../../swarm/spec/index.ts';
-import type { Call, Engine } from '../types.ts';
+import type { Call } from '../types.ts';
 
 const remedy = 'If the image needs a login, log in to its registry, and repeat the command with --with-registry-auth';
 
@@ -11,7 +10,7 @@ const remedy = 'If the image needs a login, log in to its registry, and repeat t
  * Gives a spec the request's login, or else that of an earlier spec.
  * @returns a warning if that login must not be used for the spec's image.
  */
-export function assignLogin(engine: Engine, call: Call, spec: ServiceSpec, earlier?: ServiceSpec): string[] {
+export function assignLogin(call: Call, spec: ServiceSpec, earlier?: ServiceSpec): string[] {
   const container = containerOf(spec);
   if (container === undefined) return [];
   const { image } = container;
@@ -25,7 +24,6 @@ export function assignLogin(engine: Engine, call: Call, spec: ServiceSpec, earli
     container.pullOptions = { $typeName: 'docker.swarmkit.v1.ContainerSpec.PullOptions', registryAuth: encoded };
     return [];
   }
-  if (!isGiven) requireCarefulLeader(engine, image);
   return [`service ${spec.annotations?.name || image} has no registry login now: ${obstacle}. ${remedy}`];
 }
 
@@ -40,14 +38,4 @@ function obstacleTo(encoded: string, from: string, image: string, isLimited: boo
   if (isLimited && before?.repository !== after?.repository)
     return `the login came with ${from}, and a client with a role may not use it for another repository, such as that of ${image}`;
   return undefined;
-}
-
-/** The leader gets the request as it came in. One of an earlier release would keep the login. */
-function requireCarefulLeader({ swarm }: Engine, image: string): void {
-  const leader = swarm.control().store.view((tx) => tx.list('node').find(({ managerStatus }) => managerStatus?.leader));
-  if (leader === undefined || leader.id === swarm.status().nodeId || hasFeature(leader, 'bound-logins')) return;
-  throw new SkeinError(
-    'FailedPrecondition',
-    `the leader ${leader.description?.hostname} has an earlier release, which would use the service's stored registry login for ${image}: upgrade it, or send a login for that image with --with-registry-auth`,
-  );
 }

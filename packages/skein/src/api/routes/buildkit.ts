@@ -10,7 +10,7 @@ const implicitBuilder = /^\/?buildx_buildkit_.*\D$/;
 export function buildKitRoutes({ buildKit, runtime }: Engine): Route[] {
   return [
     post('/grpc', async (call) => {
-      // Scripts may rely on such a builder, which an earlier release has left, and which can build for several platforms.
+      // Scripts may rely on such a builder, which can build for several platforms.
       const builder = (await runtime.list()).find(({ Name }) => implicitBuilder.test(Name))?.Name;
       if (builder) throw unsupportedError(`Remove the container ${builder.slice(1)} to build with Skein's BuildKit.`);
       return upgraded(call, (socket, signal) => buildKit.serveControl(socket, signal));

@@ -102,8 +102,7 @@ async function ask<Answer>(
   signal: AbortSignal,
 ): Promise<Answer> {
   if (node.status?.state === NodeStatus_State.DOWN) throw new SkeinError('Unavailable', 'it is down');
-  if (!hasFeature(node, 'disks'))
-    throw new SkeinError('Unimplemented', 'it runs dockerd or an earlier release: run the command there');
+  if (!hasFeature(node, 'disks')) throw new SkeinError('Unimplemented', 'it runs dockerd: run the command there');
   const request = order ? 'prune' : 'measure';
   using channel = await nodes.channels.open(
     node.id,

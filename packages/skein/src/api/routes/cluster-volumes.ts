@@ -22,7 +22,8 @@ export const drainBody = z.strictObject({ LeaveBehind: z.boolean().default(false
 export const rebalanceBody = z.strictObject({
   Services: z.array(name).default([]),
   DryRun: z.boolean().default(false),
-  OneAtATime: z.boolean().default(false),
+  // For a leader of 0.5.0, which may otherwise move all tasks at once.
+  OneAtATime: z.literal(true).optional(),
 });
 
 export function clusterVolumeRoutes(engine: Engine): Route[] {
@@ -89,8 +90,8 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
     }),
     get('/skein/rebalance', () => json(engine.swarm.control().rebalanceProgress())),
     post('/skein/rebalance', async (call) => {
-      const { Services, DryRun, OneAtATime } = decodeOwnBody(rebalanceBody, (await call.json()) ?? {});
-      return json(engine.swarm.control().rebalance(Services, DryRun, OneAtATime));
+      const { Services, DryRun } = decodeOwnBody(rebalanceBody, (await call.json()) ?? {});
+      return json(engine.swarm.control().rebalance(Services, DryRun));
     }),
   ];
 }

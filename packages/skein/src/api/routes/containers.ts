@@ -5,7 +5,7 @@ import type * as api from '../../base/engine-api/index.ts';
 import { jsonText, loadExisting, SkeinError } from '../../base/index.ts';
 import { labelWarnings } from '../../base/labels/index.ts';
 import { checkDataRootBind, givenMounts, signalNumber } from '../../runtime/container/index.ts';
-import type { Filters, LogEntry, MountSpec, WaitCondition } from '../../runtime/container/types.ts';
+import type { Filters, LogEntry, WaitCondition } from '../../runtime/container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
 import { checkRestartPolicy } from '../convert/container-checks.ts';
@@ -150,8 +150,9 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
     decodeBody(containerCreateBody, body, 'ContainerCreate'),
     call.apiVersion,
   );
-  // Tasks and existing containers are not checked: earlier releases have accepted them.
-  const bindWarnings = givenMounts(request.hostConfig).flatMap((mount) => checkBind(mount, engine));
+  // Such a container has run under dockerd. A limit would cut the log that it brings along.
+  const isMigrated = call.query.get('migrated') === 'true';
+  for (const mount of isMigrated ? [] : givenMounts(request.hostConfig)) checkDataRootBind(mount, engine.host.dataRoot);
   const ofLabels = labelWarnings('standalone', call.query.get('name') ?? '', request.config.Labels);
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
@@ -160,26 +161,13 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
   for (const [term, wanted] of networks)
     await withPrefix(`invalid config for network ${term}`, () => checkEndpoint(engine, term, wanted));
   const Id = await standalone
-    .create({ ...request, hostConfig: { ...request.hostConfig, NetworkMode }, networks })
+    .create({ ...request, hostConfig: { ...request.hostConfig, NetworkMode }, networks, keepsWholeLog: isMigrated })
     .catch((error: unknown) => {
       // For status 404, a client would pull the image.
       const isReference = error instanceof SkeinError && error.message.startsWith('No such container');
       throw isReference ? invalid(error.message, error) : error;
     });
-  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...bindWarnings, ...ofLabels] }, 201);
-}
-
-/** Scripts for 0.2.0 may have a bind that dockerd refuses, so hosts with its defaults accept it. @returns a warning then. */
-function checkBind(mount: MountSpec, { host: { dataRoot }, defaults }: Engine): string[] {
-  try {
-    checkDataRootBind(mount, dataRoot);
-    return [];
-  } catch (error) {
-    if (defaults.has('check-binds') || !(error instanceof SkeinError)) throw error;
-    return [
-      `the bind of ${mount.Source} with the propagation ${mount.BindOptions?.Propagation} can keep mounts in ${dataRoot} busy, and new installations refuse it: leave the propagation out, or use rslave`,
-    ];
-  }
+  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...ofLabels] }, 201);
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */

@@ -7,7 +7,6 @@ import { clusterDiskRoutes } from './cluster-disks.ts';
 import { clusterVolumeRoutes } from './cluster-volumes.ts';
 import { containerFileRoutes } from './container-files.ts';
 import { containerRoutes } from './containers.ts';
-import { defaultsRoutes } from './defaults.ts';
 import { diagnosisRoutes } from './diagnosis.ts';
 import { execRoutes } from './exec.ts';
 import { httpsRoutes } from './https.ts';
@@ -55,7 +54,6 @@ export function allRoutes(engine: Engine): Route[] {
     ...clusterVolumeRoutes(engine),
     ...stackRoutes(engine),
     ...clusterDiskRoutes(engine),
-    ...defaultsRoutes(engine),
     ...diagnosisRoutes(engine),
     ...timelineRoutes(engine),
     ...trafficRoutes(engine),

@@ -18,7 +18,7 @@ import type { Engine, Route } from '../types.ts';
 import { checkConnection, type Objects } from '../views/policy-check.ts';
 import { reachOf } from '../views/policy-reach.ts';
 
-const unsupported = 'it runs dockerd, an earlier Skein, or a kernel that refuses the programs';
+const unsupported = 'it runs dockerd, or a kernel that refuses the programs';
 
 interface Answer {
   readonly node: Node;

@@ -47,7 +47,7 @@ export function serviceRoutes(engine: Engine): Route[] {
       prepare(engine, control, spec, call);
       ensureName(control, spec);
       const ofLimits = control.store.view((tx) => applyLimits(tx, call.role, spec, undefined));
-      const ofLogin = assignLogin(engine, call, spec);
+      const ofLogin = assignLogin(call, spec);
       const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
       const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
       const ofSite = await checkSite(engine, spec, undefined, call.signal);
@@ -129,7 +129,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
       ? await control.volumes.warnings(next, current.spec, call.signal)
       : [
           ...serviceWarningLines(serviceSpec.encode(spec)),
-          ...assignLogin(engine, call, spec, earlier),
+          ...assignLogin(call, spec, earlier),
           ...(await control.volumes.warnings(spec, current.spec, call.signal)),
           ...control.store.view((tx) => sharedNameWarnings(tx, spec, current.spec)),
           ...(await checkSite(engine, spec, current.spec, call.signal)),

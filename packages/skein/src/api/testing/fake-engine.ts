@@ -5,7 +5,6 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { releaseHas } from '../../base/defaults.ts';
 import { EventBus, SkeinError, silentLogger } from '../../base/index.ts';
 import type {
   EncryptionReport,
@@ -57,15 +56,6 @@ export const fakeDiagnosis: Diagnosis = {
   findings: () => [],
   checkedAt: () => '',
   networks: () => [],
-};
-
-/** A host whose disk is low on space. */
-export const fakeDefaults: EngineOptions['defaults'] = {
-  release: '0.3.0',
-  has: (name) => releaseHas('0.3.0', name),
-  chosen: () => undefined,
-  adopt: async () => {},
-  problem: async () => '',
 };
 
 export const fakeUsage: EngineOptions['usage'] = {
@@ -232,6 +222,8 @@ export const plainSettings: EngineSettings = {
   logDriver: 'json-file',
   runtimes: {},
   defaultRuntime: 'runc',
+  limitsDockerSocket: true,
+  reportsAsDocker: true,
   mirrors: [],
   insecureRegistries: [],
   httpProxy: '',
@@ -290,7 +282,6 @@ export class FakeEngine implements AsyncDisposable {
         settings: plainSettings,
         started: new Date(),
       },
-      defaults: fakeDefaults,
       diagnosis: fakeDiagnosis,
       usage: fakeUsage,
       traffic: fakeTraffic,

@@ -9,7 +9,6 @@ import { unlockKeyOf } from '../../swarm/manager/index.ts';
 import { clusterInfo } from '../convert/cluster.ts';
 import { apiVersion, minApiVersion } from '../router.ts';
 import type { Call, Engine, EngineSettings } from '../types.ts';
-import { defaultsInfo } from './defaults.ts';
 import { encryptionOptions } from './encryption.ts';
 import { readLimits, readMachine } from './host.ts';
 
@@ -21,11 +20,22 @@ const indexServer = 'https://index.docker.io/v1/';
 /** The first Docker with our API. Tools allow exactly one x.y.z, and take a suffix with `-` for a pre-release. */
 const dockerVersion = '29.0.0+skein';
 
-/** Skein's own command always gets Skein's version: `skein cluster` of every release waits for it. */
-export function reportedVersion({ defaults, version }: Engine, { headers }: Call): string {
-  const agent = headers['user-agent'];
-  const isOwnClient = agent === undefined ? headers.host === 'skein' : agent === 'Skein-Client';
-  return !isOwnClient && defaults.has('report-as-docker') ? dockerVersion : version.version;
+/** A command of 0.5.0 deploys as that release does unless these name it. */
+const defaultsRelease = { Host: '0.5.0', Swarm: '0.5.0' };
+
+function defaultsInfo({ swarm }: Engine): NonNullable<api.Info['Defaults']> {
+  const [cluster] = swarm.status().controlAvailable ? swarm.control().store.view((tx) => tx.list('cluster')) : [];
+  const Values = cluster && [
+    { Name: 'volumes', Value: cluster.waitsForVolumes ? 'wait' : 'follow' },
+    { Name: 'remote-containers', Value: cluster.answersForTasks ? 'on' : 'off' },
+  ];
+  return { ...defaultsRelease, Values: Values ?? [] };
+}
+
+/** Skein's own command always gets Skein's version: `skein cluster` waits for it. */
+export function reportedVersion({ host, version }: Engine, { headers }: Call): string {
+  const isOwnClient = headers['user-agent'] === 'Skein-Client';
+  return !isOwnClient && host.settings.reportsAsDocker ? dockerVersion : version.version;
 }
 
 export async function systemInfo(engine: Engine, eventListeners: number, reported: string): Promise<api.Info> {
@@ -33,10 +43,9 @@ export async function systemInfo(engine: Engine, eventListeners: number, reporte
   const { settings } = host;
   const facts = await runtime.info();
   const machine = readMachine();
-  const ofSettings = host.warnings?.map((warning) => `WARNING: ${warning}`) ?? [];
   const ofKernel = bpfRefusals().map(({ consequence, reason }) => `WARNING: ${consequence}: ${reason}`);
-  const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine), ...ofSettings, ...ofKernel];
-  const reportsAsDocker = engine.defaults.has('report-as-docker');
+  const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine), ...ofKernel];
+  const reportsAsDocker = settings.reportsAsDocker;
   const ownVersion: [string, string] = ['Skein', version.version];
   const commit = (id: string): api.Commit => ({ ID: id, Expected: id });
   return {

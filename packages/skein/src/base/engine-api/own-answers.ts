@@ -1,9 +1,9 @@
-/** The shapes of the answers of Skein's own routes that commands read. The daemon may be of an earlier or a later release. */
+/** The shapes of the answers of Skein's own routes that commands read. The daemon may be of another release. */
 import * as z from 'zod';
 import type { HttpsCertificate, HttpsNode, HttpsStatus } from './https.ts';
 import type { Grant, SwarmGrants } from './routes.ts';
 import type { DataPathChange } from './swarm.ts';
-import type { ClusterDisks, ClusterPrune, DefaultsDiff } from './system.ts';
+import type { ClusterDisks, ClusterPrune } from './system.ts';
 import type { TimelineEntry, TimelineKind } from './timeline.ts';
 import type {
   ClusterVolume,
@@ -20,8 +20,6 @@ import type {
 
 const [text, number, object] = [z.string(), z.number(), z.looseObject];
 const texts = z.array(text);
-/** A list that 0.3.0 does not send. */
-const laterTexts = texts.default([]);
 /** A later release may know more words. */
 const word = <Word extends string>() => z.custom<Word>((value) => typeof value === 'string', 'expected a word');
 
@@ -35,7 +33,7 @@ const volumes: z.ZodType<ClusterVolumes> = object({
 });
 const move: z.ZodType<VolumeMove> = started.extend({
   Volumes: texts,
-  LeftBehind: laterTexts,
+  LeftBehind: texts,
   From: text,
   To: text,
   ToID: text,
@@ -48,12 +46,12 @@ const move: z.ZodType<VolumeMove> = started.extend({
 const assignment: z.ZodType<VolumeAssignment> = node.extend({
   Volumes: texts,
   Slots: z.array(slot),
-  Warnings: laterTexts,
+  Warnings: texts,
 });
 const check: z.ZodType<VolumeCheck> = object({
   Groups: z.array(object({ Services: texts, Volumes: texts, Constraints: texts })),
-  Nodes: z.array(object({ Services: texts, NodeID: text })).default([]),
-  Ties: z.array(object({ Service: text, Note: text, IsOfImage: z.boolean() })).default([]),
+  Nodes: z.array(object({ Services: texts, NodeID: text })),
+  Ties: z.array(object({ Service: text, Note: text, IsOfImage: z.boolean() })),
   Errors: texts,
   Warnings: texts,
 });
@@ -65,9 +63,8 @@ const plan: z.ZodType<DrainPlan> = object({
 });
 const drain: z.ZodType<NodeDrain> = object({ Phase: word<NodeDrain['Phase']>(), Message: text, Moves: texts });
 const rebalancing: z.ZodType<Rebalancing> = object({
-  Tasks: z.array(slot.extend({ Node: text, Pauses: z.boolean().default(false) })),
+  Tasks: z.array(slot.extend({ Node: text, Pauses: z.boolean() })),
   Skipped: z.array(object({ Service: text, Reason: text })),
-  IsQueued: z.boolean().default(false),
 });
 const rebalanceProgress: z.ZodType<RebalanceProgress> = object({ Left: texts, Error: text });
 const vacating: z.ZodType<Vacating> = object({
@@ -90,17 +87,6 @@ const disks: z.ZodType<ClusterDisks> = object({
   Failures: texts,
 });
 const prune: z.ZodType<ClusterPrune> = object({ Nodes: z.array(node), NetworksDeleted: texts, Failures: texts });
-const defaults: z.ZodType<DefaultsDiff> = object({
-  Release: text,
-  Target: text,
-  Nodes: z.array(object({ Node: text, Release: text })),
-  Changes: z.array(
-    object({ Name: text, From: text, To: text, Change: text, Risk: text, Nodes: texts, Concerns: texts }),
-  ),
-  Kept: texts,
-  Notes: texts,
-  Failures: texts,
-});
 const grants: z.ZodType<SwarmGrants> = object({
   Grants: z.array(
     object({
@@ -183,11 +169,10 @@ const shapes: Readonly<Record<string, z.ZodType>> = {
   'GET /skein/swarm/network': change,
   'POST /skein/swarm/network': started,
   'GET /skein/grants': grants,
-  'GET /skein/defaults/ID': defaults,
   'GET /skein/disks': disks,
   'POST /skein/disks/prune': prune,
 };
 
 /** @param route a method and a path. */
 export const shapeOf = (route: string): z.ZodType =>
-  shapes[route.replace(/\/(builds|defaults|moves|nodes|services)\/[^/]+/, '/$1/ID')] ?? z.unknown();
+  shapes[route.replace(/\/(builds|moves|nodes|services)\/[^/]+/, '/$1/ID')] ?? z.unknown();

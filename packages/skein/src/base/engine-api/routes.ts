@@ -15,7 +15,7 @@ import type {
   SwarmNode,
   SwarmSpec,
 } from './swarm.ts';
-import type { ClusterDisks, ClusterPrune, DefaultsDiff, DiskUsage, Info, Pruned, Version } from './system.ts';
+import type { ClusterDisks, ClusterPrune, DiskUsage, Info, Pruned, Version } from './system.ts';
 import type { Timeline } from './timeline.ts';
 import type {
   ClusterVolumes,
@@ -48,7 +48,6 @@ export interface ObjectRoutes {
   '/skein/timeline': Timeline;
   '/skein/volumes': ClusterVolumes;
   [path: `/skein/builds/${string}`]: Sparse<BuildResult>;
-  [path: `/skein/defaults/${string}`]: DefaultsDiff;
   [path: `/skein/volumes/moves/${string}`]: VolumeMove;
   [path: `/skein/nodes/${string}/drain`]: DrainPlan;
   [path: `/skein/nodes/${string}/drain/progress`]: NodeDrain;
@@ -139,7 +138,6 @@ export interface PostRoutes {
   '/skein/grants/revoke': Post<{ Name: string; Keys: string[] }>;
   '/skein/swarm/remote-containers': Post<{ Enabled: boolean }>;
   '/skein/volumes/default': Post<{ Default: string }>;
-  [path: `/skein/defaults/${string}`]: Post<never>;
   '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: VolumeCheck };
   '/skein/swarm/network': CheckedPost<
     { DataPath: string; DataPathPort: number; AddAddrPools: string[] },
@@ -147,7 +145,7 @@ export interface PostRoutes {
   >;
   '/skein/stacks/check': { body: StackObjects; answer: StackCheck };
   '/skein/disks/prune': CheckedPost<never, ClusterPrune>;
-  '/skein/rebalance': CheckedPost<{ Services: string[]; DryRun: boolean; OneAtATime?: true }, Rebalancing>;
+  '/skein/rebalance': CheckedPost<{ Services: string[]; DryRun: boolean; OneAtATime: true }, Rebalancing>;
   [path: `/skein/nodes/${string}/drain`]: Post<{ LeaveBehind: boolean }>;
   [path: `/skein/nodes/${string}/drain/cancel`]: Post<never>;
   [path: `/skein/nodes/${string}/vacate`]: CheckedPost<never, Vacating>;
@@ -174,7 +172,7 @@ export type AccessRequest =
   | { Role: 'read'; Name: string; Logs: boolean }
   | ({ Role: 'deploy'; Name: string; Stacks: string[]; Networks: string[] } & DeployTerms);
 
-/** 0.4.0 refuses a role with one of these members, so each is absent unless it has a value. */
+/** Each member is absent unless it has a value. */
 export interface DeployTerms {
   /** For the label skein.https. */
   Domains?: string[];

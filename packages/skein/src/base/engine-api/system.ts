@@ -82,8 +82,8 @@ export type Info = Sparse<
     InitCommit: Commit;
     FirewallBackend: { Driver: string; Info: string[][] };
     CDISpecDirs: string[];
-    /** Skein's own: the releases whose defaults the host and the swarm have, and the values in force. */
-    Defaults: { Host: string; Swarm: string; Values: { Name: string; Value: string; Chosen: boolean }[] };
+    /** Skein's own. A manager's `Values` are the settings of `swarm update`. A client with a role gets only `Swarm`. */
+    Defaults: { Host: string; Swarm: string; Values: { Name: string; Value: string }[] };
   }
 >;
 
@@ -154,33 +154,6 @@ export type DiskSizes = Record<'Images' | 'Containers' | 'Volumes' | 'Logs' | 'B
 export interface ClusterDisks {
   Nodes: ({ Node: string; NodeID: string } & DiskSizes)[];
   /** Names each node that could not be asked. */
-  Failures: string[];
-}
-
-export interface DefaultChange {
-  Name: string;
-  From: string;
-  To: string;
-  Change: string;
-  /** The data or access that the default may remove. May be empty. */
-  Risk: string;
-  /** Empty for a default of the swarm. */
-  Nodes: string[];
-  /** The services, containers and disks that are known to notice it. */
-  Concerns: string[];
-}
-
-export interface DefaultsDiff {
-  /** The release whose defaults the swarm has, or the host if it is in none. */
-  Release: string;
-  Target: string;
-  Nodes: { Node: string; Release: string }[];
-  Changes: DefaultChange[];
-  /** Differences that stay, because the user has set the value. */
-  Kept: string[];
-  /** Differences from a new cluster that only a change of a service ends. */
-  Notes: string[];
-  /** Names each node that could not be asked, or could not apply its defaults. */
   Failures: string[];
 }
 

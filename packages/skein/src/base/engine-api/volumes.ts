@@ -47,7 +47,7 @@ export interface ClusterVolumes {
   Volumes: ClusterVolume[];
   /** About nodes that did not answer. */
   Warnings: string[];
-  /** The policy of services without the label `skein.volumes`. 0.3.0 does not send it. */
+  /** The policy of services without the label `skein.volumes`. */
   Default?: 'wait' | 'follow';
 }
 
@@ -139,8 +139,8 @@ export interface Rebalancing {
     Pauses: boolean;
   })[];
   Skipped: { Service: string; Reason: string }[];
-  /** The leader moves the tasks one at a time, and `GET /skein/rebalance` reports on that. */
-  IsQueued: boolean;
+  /** Tells a command of 0.5.0 to follow `GET /skein/rebalance`. */
+  IsQueued?: true;
 }
 
 export interface RebalanceProgress {

@@ -12,7 +12,7 @@ export const isForced = ({ Spec, PreviousSpec }: Service): boolean =>
   PreviousSpec != null &&
   BigInt(Spec?.TaskTemplate?.ForceUpdate ?? 0) > BigInt(PreviousSpec.TaskTemplate?.ForceUpdate ?? 0);
 
-/** A dockerd or an earlier release stores the label like any other. @throws CommandError */
+/** A dockerd stores the label like any other. @throws CommandError */
 export function requireSchedule({ Spec, JobStatus, ScheduleStatus }: Service): void {
   if (!JobStatus || ScheduleStatus || !hasSchedule(Spec)) return;
   throw new CommandError(

@@ -44,7 +44,6 @@ const ofStack = (key: string, values: string, effect: string, on: Label['on'] = 
   role: 'deploy',
 });
 
-/** These keys begin like those of `ofStack`, because 0.4.0 lets the role send only such keys back in an update. */
 const ofGrant = (key: string, values: string, effect: string, on: Label['on'] = ['service']): Label => ({
   ...internal(key, on, `With a [grant](grants.md): ${effect}`, values),
   role: 'deploy',
@@ -127,7 +126,7 @@ export const skeinLabels = {
     page: 'stack-files.md#trust-by-name',
     values: ['virtual-ip', 'task'],
     effect: [
-      'While the service has one replica, servers see its TCP connections come from its virtual IP. With the defaults of 0.5.0, `--compose` sets this on new services',
+      'While the service has one replica, servers see its TCP connections come from its virtual IP. `--compose` sets this on new services',
       "Servers see the task's address. This is the default",
     ],
     applies: 'to new tasks: run `docker service update --force`',
@@ -171,8 +170,7 @@ export const skeinLabels = {
       parseWait(value) === undefined
         ? ['use a time of at most 10m, such as 45s, or 0 to refuse connections at once']
         : [],
-    effect:
-      'How long new TCP connections wait for a task that listens. The default is `30s` with the defaults of 0.5.0 or with `skein.https`, and otherwise `0`',
+    effect: 'How long new TCP connections wait for a task that listens. The default is `30s`',
     applies: atOnce,
   },
   imageFirst: {
@@ -181,7 +179,7 @@ export const skeinLabels = {
     page: '../guides/services.md#the-image-comes-first',
     values: booleans,
     effect: [
-      'A task stops only when a node that can run its successor has the image. This is the default with the defaults of 0.5.0',
+      'A task stops only when a node that can run its successor has the image. This is the default',
       'A task stops first, as with Docker, and no node keeps a spare image',
     ],
     applies: atOnce,

@@ -1,4 +1,4 @@
-/** Warns of labels that look like Skein's, but have no effect. Earlier releases accept them, so Skein cannot refuse them. */
+/** Warns of labels that look like Skein's, but have no effect. Docker accepts them, so Skein cannot refuse them. */
 import type { ServiceSpec } from '../engine-api/index.ts';
 import { printable } from '../text/printable.ts';
 import { belongsOn, findLabel } from './lookup.ts';

@@ -7,7 +7,7 @@ export interface PolicyStatus {
   readonly version: string;
   readonly nodes: readonly {
     readonly hostname: string;
-    /** `unsupported`: a dockerd or an earlier release. `unknown`: the node did not answer. */
+    /** `unsupported`: a dockerd. `unknown`: the node did not answer. */
     readonly state: 'current' | 'outdated' | 'failed' | 'unsupported' | 'unknown';
     /** The version that the node enforces. */
     readonly version: string;

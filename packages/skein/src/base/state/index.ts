@@ -10,7 +10,6 @@ export { conversions } from './conversions/index.ts';
 export { convert } from './convert.ts';
 export { type Damage, DamagedState, damagedSuffix } from './damage.ts';
 export { databaseFiles, readDatabase } from './database.ts';
-export { readDefaults, writeDefaults } from './defaults-marks.ts';
 export { hostFormat } from './format.ts';
 export { dataNames, isOwnName, type Layout, layoutOf } from './layout.ts';
 export { lockDataRoot, lockHolder } from './lock.ts';

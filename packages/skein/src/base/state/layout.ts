@@ -15,6 +15,7 @@ export function layoutOf(dataRoot: string) {
     acceptCopy: at('use-this-copy'),
     lock: at('skeind.pid'),
     engineId: at('engine-id'),
+    // 0.3.0 and 0.4.0 have marked their new installations with these two.
     newInstallation: at('new-installation'),
     toolDefaults: at('defaults-for-tools'),
     layerFiles: at('image/skein'),

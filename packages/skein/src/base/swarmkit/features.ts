@@ -1,7 +1,8 @@
 /**
  * A node announces what it can do as engine plugins of the type `Skein` in its description, which every manager stores
- * unchanged. A dockerd announces nothing, and an earlier release only what it had.
+ * unchanged. A dockerd announces nothing.
  */
+import { naturalOrder } from '../text/natural-order.ts';
 
 const pluginType = 'Skein';
 
@@ -29,25 +30,18 @@ const builtIn = [
   'task-reach',
   // A task resolves the aliases in its label skein.stack.links.
   'links',
-  // The node follows a change of the swarm's data path.
-  'data-path-change',
-  // As a manager, the node expects the leader's heartbeat only twice a second.
-  'slow-heartbeat',
   // The node's engine answers managers about its tasks' containers, and tasks get the socket of skein.socket.
   'engine-relay',
-  // As the leader, the node keeps a service's registry login away from the images of other registries.
-  'bound-logins',
-  // The node asks the swarm before it gives a connection a role.
-  'grants',
   // The leader can order the node to fetch an image.
   'image-orders',
   // The node runs the proxy of skein.https and the tasks behind it. As the leader, it orders their certificates.
   'https',
-  // As a manager, the node keeps the timeline, and sends alarms.
-  'timeline',
   // The node checks the owner of a limited task's volumes, and publishes no host name of it on a shared network.
   'grant-limits',
 ] as const;
+
+/** Only nodes of 0.5.0 ask for these. */
+const expected = ['data-path-change', 'slow-heartbeat', 'bound-logins', 'grants', 'timeline', 'defaults-of-0.5.0'];
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */
 type Conditional = 'manager' | 'etcd' | 'egress';
@@ -61,7 +55,12 @@ export interface Plugin {
 
 /** The part of swarmkit's `Node` that has the plugins. */
 interface DescribedNode {
-  readonly description?: { readonly engine?: { readonly plugins: readonly Plugin[] } | undefined } | undefined;
+  readonly description?:
+    | {
+        readonly hostname?: string;
+        readonly engine?: { readonly engineVersion?: string; readonly plugins: readonly Plugin[] } | undefined;
+      }
+    | undefined;
 }
 
 /** @returns the entry with which a node announces a feature. */
@@ -69,7 +68,10 @@ export function featurePlugin(name: Feature): Plugin {
   return { type: pluginType, name };
 }
 
-export const builtInFeaturePlugins: readonly Plugin[] = builtIn.map(featurePlugin);
+export const builtInFeaturePlugins: readonly Plugin[] = [...builtIn, ...expected].map((name) => ({
+  type: pluginType,
+  name,
+}));
 
 export function hasFeature({ description }: DescribedNode, feature: Feature): boolean {
   return description?.engine?.plugins.some(({ type, name }) => type === pluginType && name === feature) ?? false;
@@ -87,13 +89,17 @@ export const scopePlugin = (name: string, scope: VolumeScope): Plugin => ({
   name: `${scope}-volumes-of-${name}`,
 });
 
-const defaultsPrefix = 'defaults-of-';
+/** The last release. A rolling upgrade begins there. */
+export const oldestRelease = '0.5.0';
 
-/** Says the release whose defaults the host has. */
-export const defaultsPlugin = (release: string): Plugin => ({ type: pluginType, name: defaultsPrefix + release });
+export const isOutdatedVersion = (version: string): boolean => naturalOrder(version, oldestRelease) < 0;
 
-/** @returns undefined for dockerd, and for releases before 0.5.0. */
-export const announcedDefaults = ({ description }: DescribedNode): string | undefined =>
-  description?.engine?.plugins
-    .find(({ type, name }) => type === pluginType && name.startsWith(defaultsPrefix))
-    ?.name.slice(defaultsPrefix.length);
+export const wayToUpgrade = `upgrade all nodes to ${oldestRelease} first, or stop skeind on all of them, and then install this version`;
+
+/** @returns why a node's release of Skein cannot share a swarm with this one. Undefined if it can, and for a dockerd. */
+export function releaseProblem({ description }: DescribedNode): string | undefined {
+  const { plugins = [], engineVersion = '' } = description?.engine ?? {};
+  if (!plugins.some(({ type }) => type === pluginType) || !engineVersion || !isOutdatedVersion(engineVersion))
+    return undefined;
+  return `${description?.hostname} runs Skein ${engineVersion}, and this swarm needs ${oldestRelease} or later: install the current Skein there`;
+}

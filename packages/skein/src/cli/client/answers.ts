@@ -15,7 +15,7 @@ export interface Reports {
   'GET /skein/policy/suggest': PolicySuggestions;
 }
 
-/** @returns the answer with the members that earlier releases omit. @throws EngineError at its first flaw. */
+/** @throws EngineError at its first flaw. */
 export async function checkedAnswer(route: string, answer: unknown): Promise<unknown> {
   // Docker's commands start faster without zod, so the build keeps this module out of the client's file.
   const { shapeOf } = await import('../../base/engine-api/own-answers.ts');

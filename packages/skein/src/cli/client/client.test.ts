@@ -33,15 +33,13 @@ test('an upload that is refused at once fails with the reason, and ends', { time
   await closed.promise;
 });
 
-test("the answers of Skein's own routes are checked, and may be those of other releases", async (t) => {
+test("the answers of Skein's own routes are checked, and may be those of a later release", async (t) => {
   using client = new Client({ kind: 'unix', socketPath: '', text: '' });
   let answer = {};
   t.mock.method(client, 'text', async () => JSON.stringify(answer));
   // Otherwise a node would be removed as if it had no data.
   await assert.rejects(client.get('/skein/nodes/a/drain'), /GET \/skein\/nodes\/a\/drain \(Moves: .*use the client/);
   await assert.rejects(client.post('/skein/volumes/moves'), /\(ID: /);
-  answer = { Volumes: ['data'], NodeID: 'a', Node: 'node1', Slots: [] };
-  assert.deepEqual(await client.post('/skein/volumes/assign'), { ...answer, Warnings: [] });
   answer = { Phase: 'later', Message: '', Moves: [], Later: 1 };
   assert.deepEqual(await client.get('/skein/nodes/a/drain/progress'), answer);
 });

@@ -37,7 +37,6 @@ export function wordsWithRole(role: AccessRequest): string {
   return ['system dial-stdio', `--name=${role.Name}`, `--role=${role.Role}`, ...more].join(' ');
 }
 
-/** 0.4.0 refuses `--key`, and so admits no key whose grant it cannot check. */
 export const wordsWithKey = (name: string, key: string): string =>
   `system dial-stdio --name=${name} --key=${fingerprintOf(key)}`;
 

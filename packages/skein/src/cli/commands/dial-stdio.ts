@@ -47,8 +47,7 @@ async function limit(socket: Duplex, { path, body }: Limit): Promise<void> {
   if (answer.startsWith('HTTP/1.1 204 ')) return;
   const message = /"message":("(?:[^"\\]|\\.)*")/.exec(answer)?.[1];
   const said = message ? JSON.parse(message) : answer.split('\r\n')[0] || 'it closed the connection';
-  const reason = answer.startsWith('HTTP/1.1 404 ') ? 'upgrade Skein on this host' : said;
-  throw new CommandError(`the daemon does not admit ${body.Name}: ${reason}`);
+  throw new CommandError(`the daemon does not admit ${body.Name}: ${said}`);
 }
 
 export const dialStdio = command(

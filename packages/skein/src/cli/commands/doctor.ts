@@ -16,7 +16,6 @@ import {
   reportOn,
   type Snapshot,
   selectChecks,
-  verdictOf,
 } from '../../observe/doctor/index.ts';
 import { askReport } from '../client/answers.ts';
 import { type Context, command } from '../command/command.ts';
@@ -62,8 +61,7 @@ export const doctor = command(
     if (format === 'json') context.out.write(`${jsonText(report)}\n`);
     else if (template) printTemplate(context.out, template, withAllFields(report));
     else context.out.write(reportText(report));
-    // A daemon of an earlier version sends no verdict.
-    const verdict = verdictOf(report.findings);
+    const { verdict } = report;
     if (verdict !== 'pass') throw new SilentExit(verdict === 'unknown' ? cannotCheckExitCode : 1);
   },
 );
@@ -168,13 +166,12 @@ function summary({ nodes, services, tasks }: DoctorReport['counted']): string {
 const explainer = new Explainer(markWidth, labelWidth);
 
 function findingLines(finding: Finding, all: readonly Finding[]): string[] {
-  const { kind, check, severity, subject, affects, cause, tested, because, possible, remedy } = finding;
+  const { check, severity, subject, affects, tested, because, possible, remedy } = finding;
   const mark = finding.unchecked && severity === 'note' ? '????' : severity.toUpperCase();
   return [
     `${mark.padEnd(markWidth)}${check.padEnd(labelWidth - markWidth)}${subject}`,
     ...explainer.text('affects', affects),
-    // A daemon of an earlier version does not tell observations from causes.
-    ...explainer.text('seen', kind === undefined ? cause : finding.seen),
+    ...explainer.text('seen', finding.seen),
     ...explainer.list('tested', tested),
     ...explainer.text('because', because),
     ...explainer.possible(possible),

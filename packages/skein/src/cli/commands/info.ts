@@ -45,7 +45,7 @@ export function infoText(info: Info): string {
     ...registryLines(info.RegistryConfig ?? {}),
     ...optional(' Firewall Backend', info.FirewallBackend?.Driver),
     ...(info.FirewallBackend?.Info ?? []).map(pairText),
-    ...defaultsLines(info.Defaults ?? {}),
+    ...section(' Defaults:', info.Defaults?.Values?.map(({ Name, Value }) => `${Name}: ${Value}`) ?? []),
     ` Live Restore Enabled: ${info.LiveRestoreEnabled === true}`,
     '',
   ].join('\n');
@@ -59,12 +59,6 @@ const section = (heading: string, items: readonly string[]): string[] =>
   items.length > 0 ? [heading, ...items.map((item) => `  ${item}`)] : [];
 
 const pairText = ([name = '', value = '']: string[]): string => `  ${name}: ${value}`;
-
-const defaultsLines = ({ Swarm, Host = Swarm, Values }: NonNullable<Info['Defaults']>): string[] =>
-  section(
-    ` Defaults: ${Host}${Swarm && Swarm !== Host ? ` (the swarm has ${Swarm})` : ''}`,
-    (Values ?? []).map(({ Name, Value, Chosen }) => `${Name}: ${Value}${Chosen ? ' (your setting)' : ''}`),
-  );
 
 function swarmLines(swarm: SwarmInfo): string[] {
   const state = swarm.LocalNodeState ?? '';

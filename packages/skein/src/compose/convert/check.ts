@@ -17,11 +17,6 @@ export function checkServices(stack: Stack): void {
     });
 }
 
-/** @throws CommandError */
-export function refuseMistakes({ mistakes }: Stack): void {
-  if (mistakes.length > 0) throw new CommandError(mistakes.join('\n'));
-}
-
 /** Values in the body of a request (docs/reference/limits.md). */
 const maxValues = 100_000;
 

@@ -66,10 +66,3 @@ export function addressLabels(service: ComposeService): Record<string, string> {
   }
   return labels;
 }
-
-/** @returns the keys of the labels for ports on `0.0.0.0`, unless the file has such a label itself. */
-export function ipv4Labels(service: ComposeService): string[] {
-  return Object.entries(addressLabels(service)).flatMap(([key, value]) =>
-    value.split(',').includes(anyIpv4) && service.deploy?.labels?.[key] === undefined ? key : [],
-  );
-}

@@ -20,12 +20,11 @@ interface Situation {
   readonly latest?: string;
   readonly deployed?: ServiceSpec;
   readonly isLimited?: boolean;
-  readonly prefersReleased?: boolean;
   readonly build?: boolean;
 }
 
 /** @returns where the service's image comes from, and the messages. */
-async function choice({ image = name, policy, prefersReleased = true, build = false, ...swarm }: Situation) {
+async function choice({ image = name, policy, build = false, ...swarm }: Situation) {
   const answers: Record<string, unknown> = {
     images: swarm.local,
     distribution: swarm.isInRegistry && { Descriptor: { digest: 'sha256:released' } },
@@ -46,7 +45,7 @@ async function choice({ image = name, policy, prefersReleased = true, build = fa
     reporter: { say: note, warn: note } as unknown as Reporter,
   };
   const stack = { name: 'app', services: { web: { image, build: {}, pull_policy: policy } } } as unknown as Stack;
-  const { web } = (await withChosenBuilds(target, stack, { credentials: () => ({}), prefersReleased, build })).services;
+  const { web } = (await withChosenBuilds(target, stack, { credentials: () => ({}), build })).services;
   const isLocal = swarm.local && !web?.image?.includes('@');
   assert.equal(web?.deploy?.labels?.[prebuiltLabel], web?.build ? undefined : 'true');
   return { source: web?.build ? 'build' : isLocal ? 'local' : 'registry', said: lines.join('\n') };
@@ -96,17 +95,8 @@ test('an existing image stays in use at the next deployment, also while the regi
   for (const policy of [undefined, 'always']) assert.equal(await sourceOf({ deployed, policy }), 'registry');
 });
 
-test('a swarm without the default builds unless the file has a policy, and warns of a name that it takes', async () => {
-  const earlier = { prefersReleased: false, isInRegistry: true };
-  assert.deepEqual(await choice({ ...earlier, local: loaded }), { source: 'build', said: '' });
-  const { source, said } = await choice({ ...earlier, local: pulled });
-  assert.equal(source, 'build');
-  assert.match(said, /takes the name of vendor\/server:1.*pull_policy: missing/);
-  assert.equal(await sourceOf({ ...earlier, local: pulled, policy: 'missing' }), 'local');
-});
-
 test('a client that may not build uses the pushed image, or learns the remedy', async () => {
-  const { source, said } = await choice({ isLimited: true, prefersReleased: false, policy: 'build' });
+  const { source, said } = await choice({ isLimited: true, policy: 'build' });
   assert.equal(source, 'registry');
   assert.match(said, /^Service app_web uses image vendor\/server:1 without a build: this client may not build/);
   await assert.rejects(choice({ isLimited: true, image: 'app-web' }), /service web needs a build.*push.*"image"/);

@@ -18,8 +18,6 @@ export interface ChoiceOptions {
   readonly credentials: Credentials;
   /** Builds every service with `build`, whatever its `pull_policy` is. */
   readonly build: boolean;
-  /** The swarm has the default `released-images`. */
-  readonly prefersReleased: boolean;
 }
 
 /** A service with `build`. */
@@ -81,13 +79,6 @@ async function choose(target: Asker, candidate: Candidate, options: ChoiceOption
   const released = policy === 'always' ? await pulledAgain(target, candidate, options) : undefined;
   if (released) return released;
   if (await isOwnBuild(target, candidate, local)) return undefined;
-  if (policy === undefined && !options.prefersReleased && !isPrebuilt(candidate.deployed)) {
-    if (local?.isPublished)
-      target.reporter.warn(
-        `WARNING: the build of service ${candidate.key} takes the name of ${image}, which a registry has. To run that image instead, set "pull_policy: missing"`,
-      );
-    return undefined;
-  }
   if (local) return { image, why: 'the manager has it. To build it, use --build' };
   // A registry that is down must not turn a released image into a build.
   if (isPrebuilt(candidate.deployed)) return { image, why: 'it did so before. To build it, use --build' };

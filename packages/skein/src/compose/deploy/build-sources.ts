@@ -42,7 +42,7 @@ export async function rememberBuild(client: EngineClient, Fingerprint: string, I
   await client.post('/skein/builds', { body: { Fingerprint, Image } }).catch(ifUnserved);
 }
 
-/** dockerd and earlier releases lack these routes, and docker.sock refuses them. */
+/** dockerd lacks these routes, and docker.sock refuses them. */
 function ifUnserved(error: unknown): undefined {
   if (error instanceof EngineError && [403, 404].includes(error.status)) return undefined;
   throw error;

@@ -1,4 +1,4 @@
-/** Asks the manager whether it would accept a stack. For dockerd and earlier releases, the client runs the same checks. */
+/** Asks the manager whether it would accept a stack. For dockerd, the client runs the same checks. */
 import { fromListed, stackErrors } from '../../api/stack-check.ts';
 import type { EngineClient, Service } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';

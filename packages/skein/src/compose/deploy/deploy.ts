@@ -1,11 +1,10 @@
 /** Builds a stack's images, and creates or updates its networks, secrets, configs and services. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { releaseHas } from '../../base/defaults.ts';
 import { awaitHttps, mentionHttps } from '../../base/engine-client/https.ts';
 import { together } from '../../base/engine-client/together.ts';
 import { serviceWarningLines } from '../../base/labels/index.ts';
-import { checkServices, refuseMistakes } from '../convert/check.ts';
+import { checkServices } from '../convert/check.ts';
 import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
@@ -18,16 +17,18 @@ import { objectWarningLines } from './label-warnings.ts';
 import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
 import { OrderedDeployment } from './order.ts';
-import { certainLabels, requirePortScopes } from './port-scopes.ts';
+import { requirePortScopes } from './port-scopes.ts';
 import { ReadAhead } from './read-ahead.ts';
 import { describePlanned, type ImageOptions, type PlannedService, planServices } from './services.ts';
 import { httpsWatchOf, remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
 import { noteTies, withLastingData } from './volumes.ts';
 import { writeServices } from './write.ts';
-import { type WriterOptions, withDeclaredWriters } from './writers.ts';
+import { withDeclaredWriters } from './writers.ts';
 
-export interface DeployOptions extends ImageOptions, Waiting, WriterOptions {
+export interface DeployOptions extends ImageOptions, Waiting {
+  /** Removes the services that the files do not define. */
+  readonly prune: boolean;
   /** Builds also the images that exist. */
   readonly build: boolean;
 }
@@ -47,20 +48,15 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
     throw new CommandError(
       'this node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again',
     );
-  await requirePortScopes(lists, certainLabels(written));
+  await requirePortScopes(lists, written);
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
-  if (written.mistakes.length > 0 && (await labelled(lists, '/services', written.name)).length === 0)
-    refuseMistakes(written);
-  for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
   if (checksFirst) await checkWithManager(lists, withoutBuildSecrets(written), options);
-  const declared = await withDeclaredWriters(planning, written, options);
-  // A role sees only the swarm's defaults, and may not fix a virtual IP.
+  const declared = await withDeclaredWriters(planning, written, options.compose);
+  // dockerd lacks this member. A role does not see it, and may not fix a virtual IP.
   const addressed = await withFixedAddresses(planning, declared, info.Defaults?.Host !== undefined);
   const stack = options.compose ? await withLastingData(planning, addressed, options) : addressed;
-  const defaults = info.Defaults?.Swarm ?? '';
-  const prefersReleased = releaseHas(defaults, 'released-images');
-  const chosen = await withChosenBuilds(planning, stack, { ...options, prefersReleased });
+  const chosen = await withChosenBuilds(planning, stack, options);
   const built = await BuiltImages.build(planning, chosen, options.credentials);
   // A build takes long, so the lists are read again after it.
   readForPlan(lists, written.name, options);
@@ -71,8 +67,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   ];
   await secrets.deploy(options.compose);
   await configs.deploy(options.compose);
-  const plan = await planServices(planning, chosen, { ...options, secrets, configs, built, defaults });
-  await requirePortScopes(lists, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
+  const plan = await planServices(planning, chosen, { ...options, secrets, configs, built });
   // The manager warns only of the services that are written. Without the check, it may still refuse a label.
   const ofServices = checksFirst ? plan.flatMap(({ spec }) => serviceWarningLines(spec)) : [];
   for (const line of [...objectWarningLines(stack), ...ofServices]) target.reporter.warn(line);

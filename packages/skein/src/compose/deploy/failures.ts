@@ -54,7 +54,7 @@ export function isFinal(service: Service, task: Task, tasks: readonly Task[]): b
   );
 }
 
-/** @returns whether a task has exited with code 0, and runs again. Earlier releases let no task finish. */
+/** @returns whether a task has exited with code 0, and runs again. */
 function isRepeated(service: Service, task: Task, tasks: readonly Task[]): boolean {
   if (stateOf(task) !== 'complete' || !runsForever(service)) return false;
   return !mayFinish(service.Spec?.Labels) || (task.DesiredState === 'shutdown' && !isFinal(service, task, tasks));

@@ -38,7 +38,10 @@ test('a service that cannot get its address stays as it is, and the warning says
   const cases = [
     [await fixed(deployed({}, '10.9.0.7')), /remove the stack and deploy it again/],
     [await fixed(deployed(reservation, '10.9.0.7')), /remove the stack and deploy it again/],
-    [await fixed({ ...nothing, takesReservations: false }), /put skein\.virtual-ip=10\.9\.0\.2 into/],
+    [
+      await fixed({ ...nothing, takesReservations: false }),
+      /needs an administrator's access to a manager that runs Skein/,
+    ],
     [await fixed(nothing, '{}'), /no subnet with 10\.9\.0\.2/],
     [await fixed(nothing, '{external: true, name: lan}'), /put skein\.virtual-ip=10\.9\.0\.2 into/],
     [await fixed(nothing, subnet, '{endpoint_mode: dnsrr}'), /remove endpoint_mode/],

@@ -28,7 +28,7 @@ interface FixedAddress {
 
 /** The swarm, with the stack's objects that exist already. */
 export interface Existing {
-  /** Managers before 0.5.0 give no service a reserved address. */
+  /** dockerd gives no service a reserved address, and a role may take none. */
   readonly takesReservations: boolean;
   readonly networks: readonly Network[];
   readonly services: readonly Service[];
@@ -97,7 +97,7 @@ function obstacleInSwarm(
   { takesReservations, networks, services }: Existing,
   fixed: FixedAddress,
 ): string | undefined {
-  if (!takesReservations) return `the manager is too old, so put ${label}=${fixed.address} into deploy.labels`;
+  if (!takesReservations) return `it needs an administrator's access to a manager that runs Skein`;
   const name = networkName(stack.name, fixed.network, stack.networks[fixed.network]);
   const network = networks.find((each) => nameOf(each) === name);
   if (network === undefined) return undefined;

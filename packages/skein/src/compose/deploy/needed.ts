@@ -19,7 +19,6 @@ import { deploymentOf, isJob, isPaused, latestDeployment, modeOf, restartsTasks 
 import { hasFailed, isFinal, presentTasks, runsForever } from './failures.ts';
 import { forceUpdate, type PlannedService } from './services.ts';
 import type { Target } from './target.ts';
-import { onlyTiesToData } from './volumes.ts';
 
 /** Sets the action of each planned service. */
 export async function keepUnchanged({ client }: Target, stack: Stack, plan: readonly PlannedService[]): Promise<void> {
@@ -37,18 +36,13 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
     if (others.length > 0) spec.Labels[dependsOnLabel] = others.join();
     if (Object.values(stack.services).some(({ depends_on }) => depends_on?.[key]?.condition === 'service_started'))
       spec.Labels[servesEarlyLabel] = 'true';
-    const isUpgrade = existing !== undefined && onlyTiesToData(service);
-    if (mayRunOnce(service) && (!isUpgrade || mayFinish(existing?.Spec?.Labels))) spec.Labels[mayFinishLabel] = 'true';
+    if (mayRunOnce(service)) spec.Labels[mayFinishLabel] = 'true';
     if (existing === undefined) continue;
     const own = tasks.filter(({ ServiceID }) => ServiceID === existing.ID);
     if (isJob(spec) && !isJob(existing.Spec)) service.action = 'replace';
     else if (hasFinished(existing, own) && !restarting.has(key)) runAgain(service);
     // Each update of a job runs it. It gets the labels with its next run.
-    else if (
-      (changes.length > 0 && !(isUpgrade && isJob(spec) && !hasSchedule(spec))) ||
-      deploymentOf(existing.Spec) === 0
-    )
-      continue;
+    else if (changes.length > 0 || deploymentOf(existing.Spec) === 0) continue;
     else if (hasSchedule(spec)) service.action = Object.keys(service.headers).length === 0 ? 'keep' : 'update';
     else if (isJob(spec)) {
       const hasNews = [...restarting].some((other) => needs(key, other) || needs(other, key));
@@ -58,15 +52,12 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
   }
 }
 
-/** A service that an earlier release deployed without `restart` may rely on its restarts, and keeps them. */
-function mayRunOnce({ spec, existing }: PlannedService): boolean {
-  if (isJob(spec)) return false;
+function mayRunOnce({ spec }: PlannedService): boolean {
   const policy = spec.TaskTemplate?.RestartPolicy;
-  if (policy) return (policy.Condition || 'any') !== 'any';
-  return !existing || Boolean(existing.Spec?.TaskTemplate?.RestartPolicy) || mayFinish(existing.Spec?.Labels);
+  return !isJob(spec) && (!policy || (policy.Condition || 'any') !== 'any');
 }
 
-/** @returns whether all tasks have ended, and one has done its work. Services of earlier releases lack the label. */
+/** @returns whether all tasks have ended, and one has done its work. */
 function hasFinished(service: Service, tasks: readonly Task[]): boolean {
   if (!mayFinish(service.Spec?.Labels)) return false;
   const present = presentTasks(service, tasks);

@@ -4,13 +4,9 @@ import { showVirtualIp } from './peer-address.ts';
 
 const key = 'skein.balance.peer-address';
 
-function valueAfter(
-  written: Record<string, string>,
-  deployed?: Record<string, string>,
-  isDefault = true,
-): string | undefined {
+function valueAfter(written: Record<string, string>, deployed?: Record<string, string>): string | undefined {
   const spec = { Labels: written };
-  showVirtualIp(spec, deployed && { Spec: { Labels: deployed } }, isDefault);
+  showVirtualIp(spec, deployed && { Spec: { Labels: deployed } });
   return spec.Labels[key];
 }
 
@@ -20,7 +16,6 @@ test('a new service shows its virtual IP and keeps doing so, unless its file say
   assert.equal(valueAfter({ [key]: 'task' }, { [key]: 'virtual-ip' }), 'task');
 });
 
-test('a service or swarm of an earlier release does not change', () => {
-  assert.equal(valueAfter({}, undefined, false), undefined);
+test('a service that exists without the label does not change', () => {
   assert.equal(valueAfter({}, {}), undefined);
 });

@@ -6,9 +6,8 @@ const { key } = skeinLabels.peerAddress;
 /**
  * Under Compose, a service's connections come from the address of its name, and applications trust their proxy that way.
  * A service that exists without the label stays so, because others may trust the addresses of `tasks.NAME`.
- * @param isDefault whether the swarm's defaults give new services the label.
  */
-export function showVirtualIp(spec: ServiceSpec, existing: Service | undefined, isDefault: boolean): void {
-  if (existing ? existing.Spec?.Labels?.[key] !== 'virtual-ip' : !isDefault) return;
+export function showVirtualIp(spec: ServiceSpec, existing: Service | undefined): void {
+  if (existing && existing.Spec?.Labels?.[key] !== 'virtual-ip') return;
   spec.Labels = { [key]: 'virtual-ip', ...spec.Labels };
 }

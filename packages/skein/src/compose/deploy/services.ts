@@ -1,6 +1,5 @@
 /** Plans the services of a deployment, and writes them. */
 
-import { releaseHas } from '../../base/defaults.ts';
 import type { Service, ServiceSpec } from '../../base/engine-api/index.ts';
 import { familiarImage, resolveDigest } from '../../base/engine-client/images.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
@@ -14,7 +13,6 @@ import type { Credentials } from './build-sources.ts';
 import { type Change, changesOf, describe, isJob, isPaused, modeOf, ranAgain, restartsTasks } from './changes.ts';
 import { keepExecutable } from './executable-files.ts';
 import { showVirtualIp } from './peer-address.ts';
-import { postponeIpv4Labels } from './port-scopes.ts';
 import { create, failing, remove, type Target, updateService, type Writing } from './target.ts';
 import type { Versions } from './versions.ts';
 
@@ -50,8 +48,6 @@ interface PlanOptions extends ImageOptions {
   readonly secrets: Versions;
   readonly configs: Versions;
   readonly built: BuiltImages;
-  /** The release whose defaults the swarm has. */
-  readonly defaults: string;
 }
 
 const forceOf = (spec: Service['Spec']) => spec?.TaskTemplate?.ForceUpdate ?? 0;
@@ -75,7 +71,7 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
     const name = nameOf(spec);
     const existing = services.find((service) => nameOf(service) === name);
     if (options.compose) {
-      showVirtualIp(spec, existing, releaseHas(options.defaults, 'peer-address'));
+      showVirtualIp(spec, existing);
       keepExecutable(stack, key, spec, existing);
     }
     // Unchanged tasks keep running.
@@ -83,10 +79,8 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
     const { stored, ...image } = await prepareImage(target, key, spec, existing, options);
     const compared = structuredClone(spec);
     setImage(compared, stored);
-    const found = existing ? changesOf(existing.Spec, compared, networks) : [];
-    const { changes, warnings } = postponeIpv4Labels(stack.services[key] ?? {}, spec, found);
-    const action = existing ? 'update' : 'create';
-    return { key, name, spec, existing, changes, ...image, warnings: [...image.warnings, ...warnings], action };
+    const changes = existing ? changesOf(existing.Spec, compared, networks) : [];
+    return { key, name, spec, existing, changes, ...image, action: existing ? 'update' : 'create' };
   });
 }
 

@@ -10,7 +10,6 @@ import { serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import type { ComposeService } from '../read/schema.ts';
 import { mapValues } from '../read/values.ts';
-import type { Change } from './changes.ts';
 import type { ImageOptions, PlannedService } from './services.ts';
 import { ifFound, type Target } from './target.ts';
 
@@ -28,7 +27,7 @@ export async function withLastingData(
   if (check === undefined) {
     if (Object.keys(stack.volumes).length > 0)
       reporter.warn(
-        'WARNING: the manager runs dockerd or an earlier Skein, so a task may start on a node that lacks its volumes: constrain such services to one node',
+        'WARNING: the manager runs dockerd, so a task may start on a node that lacks its volumes: constrain such services to one node',
       );
     return stack;
   }
@@ -95,24 +94,4 @@ function together(service: ComposeService, { Volumes, Constraints }: VolumeCheck
     ...(Constraints.length > 0 && { placement: { ...placement, constraints: Constraints } }),
   };
   return { ...service, deploy };
-}
-
-/** @returns whether a service of an earlier release differs from its file only by what `withLastingData` adds. */
-export function onlyTiesToData({ existing, spec, changes }: PlannedService): boolean {
-  const [before = [], after = []] = [existing?.Spec, spec].map(
-    (each) => each?.TaskTemplate?.Placement?.Constraints ?? [],
-  );
-  const isAdded = ({ path }: Change): boolean =>
-    path.startsWith(`Labels[${volumesLabel}`) || path.startsWith('TaskTemplate.Placement.Constraints[');
-  // 0.3.0 did not bring together the services that share a directory of the host.
-  const [hadPaths, hasPaths] = [existing?.Spec, spec].map((each) =>
-    /(^|,)\//.test(each?.Labels?.[skeinLabels.volumesWith.key] ?? ''),
-  );
-  const label = existing?.Spec?.Labels?.[volumesLabel];
-  return (
-    (label === undefined || (label === 'share' && !hadPaths && hasPaths === true)) &&
-    spec.Labels?.[volumesLabel] === 'share' &&
-    changes.every(isAdded) &&
-    before.every((constraint) => after.includes(constraint))
-  );
 }

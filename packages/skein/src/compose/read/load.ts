@@ -19,8 +19,6 @@ export interface Stack extends ComposeFile {
   readonly name: string;
   /** Services that were left out because their profiles are off. */
   readonly inactive: readonly string[];
-  /** Compose refuses these. Earlier releases did not, so a stack that exists only gets warnings. */
-  readonly mistakes: readonly string[];
 }
 
 /** Loads the stack, and warns about options without effect. @throws CommandError in docker's words. */
@@ -32,8 +30,9 @@ export async function loadStack(
   const reading = new Reading(surroundings, options);
   try {
     const stack = await load(reading, paths.length > 0 ? paths : defaultFiles(reading));
-    if (!options.skipInterpolation)
-      for (const [name, { image }] of Object.entries(stack.services)) checkImage(name, image);
+    if (options.skipInterpolation) return stack;
+    for (const [name, { image }] of Object.entries(stack.services)) checkImage(name, image);
+    if (reading.mistakes.size > 0) throw new CommandError([...reading.mistakes].join('\n'));
     return stack;
   } finally {
     // After an error, the notes tell whether --compose would help.
@@ -66,7 +65,7 @@ async function load(reading: Reading, paths: readonly string[]): Promise<Stack> 
   const profiles = options.profiles?.length ? options.profiles : (variables('COMPOSE_PROFILES') ?? '').split(',');
   const { file, inactive } = selectServices(reading, merged, profiles);
   const stack = adapted(reading, project.complete(file), name, directory);
-  return { ...stack, name, inactive, mistakes: [...reading.mistakes] };
+  return { ...stack, name, inactive };
 }
 
 const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];

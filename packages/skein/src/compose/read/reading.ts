@@ -26,7 +26,7 @@ export class Reading {
   readonly options: LoadOptions;
   readonly compose: boolean;
   readonly expansion = new Expansion();
-  /** See `Stack.mistakes`. */
+  /** Compose refuses these. One error names them all. */
   readonly mistakes = new Set<string>();
   readonly #warned = new Set<string>();
   readonly #withheld = new Set<string>();

@@ -86,10 +86,11 @@ export const keys = {
   ),
   'data-root': key('--data-root string', path, '/var/lib/skein', 'Root directory of persistent state'),
   debug: key('-D, --debug', z.boolean(), false, 'Enable debug mode (same as --log-level debug)', { reloads: true }),
-  'disk-cleanup': optional(
+  'disk-cleanup': key(
     '--disk-cleanup',
     z.boolean(),
-    'Remove build cache, and unused images that a registry has, when the disk is almost full (on in new installations)',
+    true,
+    'Remove build cache, and unused images that a registry has, when the disk is almost full',
     { reloads: true },
   ),
   'exec-root': key(
@@ -104,10 +105,11 @@ export const keys = {
     'auto',
     'Forward containers\' TCP and UDP with BPF, bypassing the bridges ("auto" attaches the programs with tcx or, before Linux 6.6, with clsact; "clsact"; "off")',
   ),
-  'flow-cache': optional(
+  'flow-cache': key(
     '--flow-cache',
     z.boolean(),
-    'Let busy TCP connections of published ports bypass the firewall for 100 ms at a time (on in new installations)',
+    true,
+    'Let busy TCP connections of published ports bypass the firewall for 100 ms at a time',
     { reloads: true },
   ),
   flows: key(
@@ -136,10 +138,11 @@ export const keys = {
     'Do not drop packets between other networks of the host when turning on IP forwarding',
   ),
   labels: key('--label list', z.array(label), [], 'Add a label to the daemon ("key=value")', { reloads: true }),
-  'limit-docker-socket': optional(
+  'limit-docker-socket': key(
     '--limit-docker-socket',
     z.boolean(),
-    "Do not serve Skein's own routes at /run/docker.sock (on in new installations)",
+    true,
+    "Do not serve Skein's own routes at /run/docker.sock",
     { reloads: true },
   ),
   'log-level': key(
@@ -163,10 +166,11 @@ export const keys = {
     'Advertise a resource that services can reserve ("SSD=3" or "gpu=UUID1")',
   ),
   pidfile: optional('-p, --pidfile string', path, 'Path to use for the daemon PID file'),
-  'report-as-docker': optional(
+  'report-as-docker': key(
     '--report-as-docker',
     z.boolean(),
-    "Give other programs Docker's version, and the names and files that monitors look for (on in new installations)",
+    true,
+    "Give other programs Docker's version, and the names and files that monitors look for",
     { reloads: true },
   ),
   'service-devices': key(
@@ -271,10 +275,11 @@ export const keys = {
   'log-opts': key('--log-opt list', z.record(text, z.string()), {}, 'Default log option of containers ("key=value")', {
     combine: keyValues,
   }),
-  'log-rotation': optional(
+  'log-rotation': key(
     '--log-rotation',
     z.boolean(),
-    'Limit the json-file log of a new container without max-size to 5 files of 20 MB (on in new installations)',
+    true,
+    'Limit the json-file log of a new container without max-size to 5 files of 20 MB',
     { reloads: true },
   ),
   'no-new-privileges': key(

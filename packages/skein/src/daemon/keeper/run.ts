@@ -5,7 +5,6 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { nameProcess } from '../../base/host/processes.ts';
 import { createLogger, errorText, ignoring, type Logger, SerialQueue } from '../../base/index.ts';
 import { layoutOf } from '../../base/state/layout.ts';
-import { lockHolder } from '../../base/state/lock.ts';
 import { KeeperOutput } from '../../runtime/container/process/keeper-output.ts';
 import {
   descriptors,
@@ -21,7 +20,6 @@ import { Refusals } from './refusals.ts';
 
 /** Clients of the API wait this long after the daemon's end, and then only while another one starts. In milliseconds. */
 const patienceMs = 60_000;
-/** A daemon of an earlier release needs longer than this from its lock to the socket, in milliseconds. */
 const checkIntervalMs = 100;
 
 /** Runs until another keeper or a signal ends it, or until nothing is left to keep. Then it ends the process. */
@@ -42,7 +40,6 @@ function answer(parent: Socket): void {
 }
 
 class KeeperRun {
-  readonly #dataRoot: string;
   readonly #execRoot: string;
   readonly #logger: Logger;
   readonly #output: KeeperOutput;
@@ -58,7 +55,6 @@ class KeeperRun {
 
   constructor(dataRoot: string, execRoot: string, logger: Logger) {
     const { containers } = layoutOf(dataRoot);
-    this.#dataRoot = dataRoot;
     this.#execRoot = execRoot;
     this.#logger = logger;
     this.#output = new KeeperOutput({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
@@ -78,7 +74,7 @@ class KeeperRun {
       const reason = await this.#check();
       if (reason !== undefined) {
         await this.#step(() => this.#release());
-        // The kernel would close them after this process looks gone. Releases up to 0.3.0 then leave docker.sock alone.
+        // The kernel would close them after this process looks gone.
         for (const each of this.#refusals) each.close();
         return reason;
       }
@@ -92,13 +88,11 @@ class KeeperRun {
     if (this.#signal !== undefined) return this.#signal;
     if (record?.pid !== process.pid) return 'it was replaced';
     if (this.#leftMs === undefined) return undefined;
-    const holder = lockHolder(this.#dataRoot, this.#execRoot);
     const isOver = performance.now() - this.#leftMs >= this.#patienceMs;
     const wasAlone = this.#daemons.size === 0;
     // A daemon connects before it locks, so its connection is known after this.
     await nextTurn();
     if (!wasAlone || this.#daemons.size > 0) return undefined;
-    if (holder !== undefined && holder !== process.ppid) return this.#giveUp(record, 'an earlier release runs');
     if (isOver && this.#output.isIdle()) return this.#giveUp(record, 'no container runs');
     for (const each of this.#refusals) each.set(isOver);
     this.#gossip.startIfDue();

@@ -40,9 +40,10 @@ export async function createContainer(
   // Before API 1.44, dockerd takes one network at the creation. Skein takes links only there.
   const atOnce = to.name === 'skeind' ? endpoints.length : 1;
   const NetworkingConfig = { EndpointsConfig: Object.fromEntries(endpoints.slice(0, atOnce)) };
+  const query = { name: Name, ...(to.name === 'skeind' && { migrated: 'true' }) };
   try {
     const successor = await withImageName(transfer, { id: image, name: container.Config.Image }, (Image) =>
-      to.create('/containers/create', { query: { name: Name }, body: { ...body, Image, NetworkingConfig } }),
+      to.create('/containers/create', { query, body: { ...body, Image, NetworkingConfig } }),
     );
     for (const [network, EndpointConfig] of endpoints.slice(atOnce))
       await to.post(`/networks/${encodeURIComponent(network)}/connect`, {

@@ -2,7 +2,6 @@
 
 import { rm } from 'node:fs/promises';
 import { SkeinError } from '../../base/index.ts';
-import { layoutOf, removeDurably } from '../../base/state/index.ts';
 import { keyOf } from '../gaps.ts';
 import { createContainer, startSuccessors } from './arrival.ts';
 import { checkNames } from './check-names.ts';
@@ -23,8 +22,6 @@ export async function copyImages(move: Move): Promise<void> {
   const inventory = await readInventory(move.dockerd, { sizes: false });
   const [conflict] = checkNames(move, inventory, await readInventory(move.skeind, { sizes: false }));
   if (conflict) throw new SkeinError('Conflict', conflict.text);
-  // The host's containers and images keep dockerd's defaults: this makes its release `migrated`.
-  removeDurably(layoutOf(move.skeinRoot).newInstallation);
   await streamImages(transfer, inventory.images, !inventory.usesContainerdStore);
   await nameImages(transfer, inventory.images);
 }

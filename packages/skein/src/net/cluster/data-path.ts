@@ -60,7 +60,7 @@ export class DataPathPlan {
   /** By node ID. BOUNDED by the nodes of the swarm. */
   readonly #tunnel: ReadonlyMap<string, TunnelNode>;
 
-  /** @param nodePort from this node's object. Managers of dockerd and of earlier releases send no other. */
+  /** @param nodePort from this node's object. Managers of dockerd send no other. */
   constructor(nodeId: string, hostAddresses: ClusterAddresses, settings: DataPathSettings, nodePort: number) {
     const { tunnel, dataPath = { wireguard: tunnel.length > 0, port: nodePort, mtu: 0 }, dataPathChange } = settings;
     this.settings = settings;

@@ -14,7 +14,7 @@ export interface SandboxRecord {
   ports: readonly PublishedPort[];
 }
 
-/** Earlier releases would open scoped ports on every link, so the file has them in a member that those do not read. */
+/** The file has the scoped ports in a member of their own. */
 interface StoredRecord extends SandboxRecord {
   readonly scopedPorts?: readonly PublishedPort[];
 }

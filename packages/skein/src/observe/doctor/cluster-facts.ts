@@ -42,6 +42,8 @@ export type ClusterFacts = {
     readonly manager: boolean;
     readonly ready: boolean;
     readonly drained?: boolean;
+    /** Its version of Skein, if the leader refuses that. */
+    readonly outdated?: string;
     /** It is down, but its host answers. */
     readonly hostAnswers?: boolean;
     /** The addresses of other hosts with its node ID. */

@@ -317,10 +317,6 @@ const faults: Readonly<Record<string, { facts: Snapshot; finding: Partial<Findin
       remedy: 'docker service update --network-add back web',
     },
   },
-  'DNS servers that do not answer': {
-    facts: onFirstHost(() => ({ outsideNames: { answered: 0, failed: 9 } })),
-    finding: { check: 'names', subject: 'node1: no DNS server answers queries for outside names' },
-  },
   'a route that overlaps a network': {
     facts: onFirstHost(({ routes }) => ({ routes: [...routes, { destination: '10.0.0.0/8', device: 'vpn0' }] })),
     finding: { check: 'addresses', cause: 'the host routes 10.0.0.0/8 over vpn0' },

@@ -47,7 +47,6 @@ export type DenialFacts = {
 export type HostFacts = {
   readonly version: number;
   readonly product: string;
-  /** Absent on earlier releases. */
   readonly policy?: {
     /** Of the rules that the host has. */
     readonly version: string;
@@ -67,7 +66,6 @@ export type HostFacts = {
     readonly limit: number;
     readonly setting: string;
   }[];
-  /** Both are absent on earlier releases. */
   readonly condition?: HostCondition;
   readonly usage?: HostUsage | undefined;
   /** Only while the data root is low on space. */
@@ -81,12 +79,9 @@ export type HostFacts = {
   readonly peers: readonly PeerFacts[];
   readonly networks: readonly NetworkFacts[];
   readonly containers: readonly ContainerFacts[];
-  /** Earlier versions do not report it. */
   readonly confinement?: {
     /** Running containers without protections that a new start would give them. `service` is '' for standalone ones. */
     readonly exposed: readonly { readonly name: string; readonly service: string; readonly lacks: readonly string[] }[];
-    /** Services and containers that bind docker.sock, while it serves Skein's own routes and nobody has chosen that. */
-    readonly withOwnRoutes?: readonly string[];
     /** The kernel has AppArmor, but the program that loads profiles is not installed. */
     readonly lacksAppArmorParser?: boolean;
   };

@@ -50,7 +50,7 @@ export type ReachFacts = {
   readonly tcp: string;
   /** Whether it answers gossip over UDP. */
   readonly udp: boolean;
-  /** Of the TCP handshake, in microseconds. Absent on earlier releases. */
+  /** Of the TCP handshake, in microseconds. */
   readonly roundTripUs?: number;
 };
 

@@ -5,7 +5,7 @@ import { between, type View } from './view.ts';
 /** These are all pairs of five hosts. A hundred hosts have 4,950. */
 const listedPairs = 10;
 
-/** @returns undefined if no host has measured any. One end of a pair is enough, so the other may run an earlier release. */
+/** @returns undefined if no host has measured any. One end of a pair is enough. */
 export function roundTripsOf(view: View): RoundTrips | undefined {
   const measured = view.hosts.flatMap(({ node, reached = [] }) =>
     reached.flatMap(({ address, roundTripUs }) =>

@@ -85,6 +85,7 @@ test('new tasks may refuse some connections, but not most of them, and may not i
 
 test('nodes that are down, and managers that are unreachable or locked, fail', () => {
   assert.deepEqual(said(withNode({})), ['fail', 'node3 is down']);
+  assert.deepEqual(said(withNode({ outdated: '0.4.0' })), ['fail', 'node3 runs Skein 0.4.0, and the swarm refuses it']);
   assert.deepEqual(said(withNode({ drained: true })), ['pass', 'node3 is drained and down']);
   assert.deepEqual(said(withNode({ hostname: 'node2' })), ['warn', 'node2 is listed twice, once as down']);
   assert.deepEqual(said(withNode({ manager: true, ready: true, reachable: false })), [

@@ -111,7 +111,7 @@ export type DoctorReport = {
   readonly counted: { readonly nodes: number; readonly services?: number; readonly tasks?: number };
   /** The doctor looked at this host only, because it is a worker. */
   readonly worker: boolean;
-  /** Absent with a single host, and on earlier releases. */
+  /** Absent with a single host. */
   readonly roundTrips?: RoundTrips;
   readonly durationMs: number;
 };

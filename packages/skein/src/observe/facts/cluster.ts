@@ -2,6 +2,7 @@
 
 import { Prefix } from '@skein/netlink';
 import { sharedNetworksOf } from '../../base/policy/index.ts';
+import { releaseProblem } from '../../base/swarmkit/features.ts';
 import type { Network, Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -121,6 +122,7 @@ const nodeFacts = ({ id, description, status, role, spec, managerStatus }: Node)
   manager: role === NodeRole.MANAGER,
   ready: status?.state === NodeStatus_State.READY,
   drained: spec?.availability === NodeSpec_Availability.DRAIN,
+  ...(description?.engine && releaseProblem({ description }) && { outdated: description.engine.engineVersion }),
   ...(status?.clones.length && { clones: status.clones }),
   ...(status?.hostAnswers && { hostAnswers: true }),
   ...(status?.state === NodeStatus_State.READY &&

@@ -18,7 +18,7 @@ const usage: HostUsage = {
 const readTasks = async (service: string) => [{ id: `${service}.1`, memoryBytes: 5, cpus: 0.5 }];
 
 test('a manager gets the usage of each node, or the reason why it is unknown', async (context) => {
-  const nodes = await startSwarm(context, 181, [managerRole, workerRole, workerRole, workerRole]);
+  const nodes = await startSwarm(context, 181, [managerRole, workerRole, workerRole]);
   const [manager, worker, broken] = nodes;
   const members = () => [...nodes.map(({ nodeId }) => nodeId), 'dockerd'].map((id) => ({ id, hostname: id }));
   const start = ({ queries, nodeId: id }: TestNode, read: () => Promise<HostUsage>) =>
@@ -30,7 +30,7 @@ test('a manager gets the usage of each node, or the reason why it is unknown', a
   const rated = { ...usage, dataRoot: '/data', disks: [{ ...disk, level: 'low' }] };
   assert.deepEqual(
     report.nodes.map((node) => node.usage ?? node.problem),
-    [rated, rated, 'EIO: i/o error', 'it runs an earlier Skein', 'it runs dockerd, or gossip does not know it'],
+    [rated, rated, 'EIO: i/o error', 'it runs dockerd, or gossip does not know it'],
   );
   const ofService = await cluster.ofService('web', new Set([worker.nodeId]));
   assert.deepEqual(

@@ -1,6 +1,6 @@
 /** The usage of all nodes. They are asked only when somebody wants to know. */
 import { lackOf } from '../../base/host/disk-space.ts';
-import { errorText, hasCode, SkeinError } from '../../base/index.ts';
+import { errorText, SkeinError } from '../../base/index.ts';
 import type { NodeQueries, QueriedNode } from '../../swarm/rpc/types.ts';
 import type { NodeUsage, RatedDisk, TaskUsage, UsageReport } from './report.ts';
 import type { DiskUsage, HostUsage } from './types.ts';
@@ -76,8 +76,7 @@ export class ClusterUsage {
           const usage = await (id === node().id ? this.own(service) : this.#ask(peers.get(id), service, until));
           nodes[index] = { id, hostname, usage: { ...usage, disks: usage.disks.map(rated) } };
         } catch (error) {
-          const problem = hasCode(error, 'Unimplemented') ? 'it runs an earlier Skein' : errorText(error);
-          nodes[index] = { id, hostname, problem };
+          nodes[index] = { id, hostname, problem: errorText(error) };
         }
       }
     };

@@ -16,7 +16,7 @@ export type NodeUsage = {
     readonly disks: readonly RatedDisk[];
     /** The `path` of the disk that has the data root. */
     readonly dataRoot: string;
-    /** The running tasks of the requested service. Releases up to 0.4.0 do not send them. */
+    /** The running tasks of the requested service. */
     readonly tasks?: readonly TaskUsage[];
   };
   /** Why the usage is unknown. */

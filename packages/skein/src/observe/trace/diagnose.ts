@@ -165,8 +165,7 @@ export async function askOtherEnd(
   request: Record<string, string | number>,
   signal: AbortSignal,
 ): Promise<OtherEnd> {
-  if (nodeId === undefined)
-    return { far: null, farProblem: 'it runs dockerd or an older Skein, which cannot be asked', isSilent: false };
+  if (nodeId === undefined) return { far: null, farProblem: 'it runs dockerd, which cannot be asked', isSilent: false };
   try {
     const limit = AbortSignal.any([signal, AbortSignal.timeout(questionTimeoutMs)]);
     const far = (await host.queries.ask(nodeId, watchQuestion, request, limit)) as unknown as Side;

@@ -15,7 +15,7 @@ export type Party = {
   readonly name: string;
   /** `web.1`, or the container's name. */
   readonly task: string;
-  /** ID of the task, which tells it from its successor. Earlier versions do not send it. */
+  /** ID of the task, which tells it from its successor. */
   readonly id?: string;
   /** Host name; '' for the outside. */
   readonly node: string;

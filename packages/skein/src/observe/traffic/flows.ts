@@ -99,7 +99,6 @@ class Sum {
     for (const name of ['attempts', 'accepts', 'refusals', 'unanswered', 'resets'] as const)
       this.#connections[name] += counts[name];
     this.#retransmits += counts.retransmits;
-    // Earlier releases do not send them.
     this.#errors += counts.errors ?? 0;
     this.#waits += counts.waits ?? 0;
   }

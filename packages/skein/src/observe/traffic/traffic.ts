@@ -25,7 +25,6 @@ const longestRecentMs = 20_000;
 /** An interval of a node's history: the last seconds, or since the end of an earlier answer. */
 type WindowRequest = { readonly seconds: number } | { readonly since: number };
 
-/** Earlier releases send no denials. */
 type Window = Counted & { readonly denials?: readonly Denial[] };
 
 export interface TrafficOptions {

@@ -183,8 +183,8 @@ export class Runtime implements ContainerRuntime {
     return limitWarnings(limits, this.#context.kernel);
   }
 
-  async create(request: ContainerCreate): Promise<void> {
-    const defaults = this.#context.defaults();
+  async create({ keepsWholeLog, ...request }: ContainerCreate): Promise<void> {
+    const defaults = { ...this.#context.defaults(), ...(keepsWholeLog && { rotatesLogs: false }) };
     const spec = { ...request, hostConfig: withDefaults(request.hostConfig, defaults) };
     validateCreate(spec, defaults);
     await checkKernelLimits(spec.hostConfig, this.#context.cgroupVersion);

@@ -156,6 +156,7 @@ class Containers implements StandaloneContainers {
         name: record.name,
         config: { ...request.config, Hostname: hostname },
         hostConfig: request.hostConfig,
+        keepsWholeLog: request.keepsWholeLog,
         networkNamespace: '',
         hosts: '',
         resolvConf: '',

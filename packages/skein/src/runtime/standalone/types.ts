@@ -16,6 +16,8 @@ export interface StandaloneCreate {
   readonly hostConfig: HostConfig;
   /** By the network's name or ID. The network of `HostConfig.NetworkMode` is always included. */
   readonly networks: ReadonlyMap<string, EndpointRequest>;
+  /** As in `ContainerCreate`. */
+  readonly keepsWholeLog?: boolean;
 }
 
 /** One network of a standalone container. */

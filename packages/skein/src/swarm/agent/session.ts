@@ -212,7 +212,7 @@ export class Session {
     try {
       const first = await messages.next();
       if (first.done === true) throw new SkeinError('Unavailable', 'session closed by the manager');
-      // A leader of an earlier release accepts any host.
+      // A dockerd accepts any host.
       if (isClone) throw new SkeinError('FailedPrecondition', clonedId);
       this.#sessionId = first.value.sessionId;
       this.#patienceMs = millisecondsOf(first.value.patience);

@@ -27,9 +27,10 @@ interface Wishes {
   readonly global?: boolean;
 }
 
-/** Three nodes, and a service whose first task runs on n2. */
+/** Three nodes whose tasks may leave their data, and a service whose first task runs on n2. */
 function setUp({ mount, failover, constraint, global = false }: Wishes) {
   const cluster = new TestCluster();
+  cluster.control.volumes.setDefault('follow');
   const change = (spec: ServiceSpec): void => {
     if (failover !== undefined && spec.annotations) spec.annotations.labels['skein.failover'] = failover;
     if (mount && spec.task?.runtime.case === 'container')

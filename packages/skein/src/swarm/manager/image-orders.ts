@@ -10,8 +10,6 @@ import {
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import { Mount_Type } from '../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction } from '../store/index.ts';
-import { hasDefault } from './defaults.ts';
 import { NodeListeners } from './dispatcher/node-listeners.ts';
 import { labelsOf } from './policy.ts';
 import { checkedLine } from './reported.ts';
@@ -37,10 +35,8 @@ interface Order {
 }
 
 /** @returns whether a service's tasks stop only for a successor that can start. */
-export function isImageFirst(tx: ReadTransaction, service: Service | undefined): boolean {
-  const label = labelsOf(service)[skeinLabels.imageFirst.key];
-  return label === 'true' || (label !== 'false' && hasDefault(tx, 'image-first'));
-}
+export const isImageFirst = (service: Service | undefined): boolean =>
+  labelsOf(service)[skeinLabels.imageFirst.key] !== 'false';
 
 const keyOf = ({ id, specVersion }: Service): string => `${id} ${specVersion?.index ?? 0n}`;
 

@@ -9,7 +9,6 @@ export { addressCount, defaultAddressPools, isIngressPort, isPredefined } from '
 export { checkedAuthority } from './ca/index.ts';
 export { healthDurations, isNoOptions } from './comparable-spec.ts';
 export { grantsOfStack } from './control/grants.ts';
-export { defaultsRelease, hasDefault, isChosen } from './defaults.ts';
 export { isNotPromoted, joinMetadata, managerPlugins, notPromoted } from './group/index.ts';
 export { findProxy, type HttpProxies, httpsStatus, readSite, routesOf, thumbprintOf } from './https/index.ts';
 export type { LocalRoute } from './loops.ts';

@@ -20,6 +20,7 @@ import { LeaderServices, type ManagerPort } from './server/index.ts';
 import { Successors } from './successors/index.ts';
 import { Recorder } from './timeline/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
+import { upgradeSwarm } from './upgrade.ts';
 import { Mover } from './volumes/mover.ts';
 import { Survey } from './volumes/survey.ts';
 
@@ -33,6 +34,7 @@ export interface LeaderOptions {
   readonly refusals: ManagerPort['refusals'];
   readonly logger: Logger;
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
+  readonly hostBeganWithWait?: boolean | undefined;
   readonly witness?: HostWitness | undefined;
   readonly nodeVolumes?: NodeVolumes | undefined;
   readonly httpProxies?: (() => HttpProxies) | undefined;
@@ -56,6 +58,7 @@ export class Leader implements AsyncDisposable {
   static async start(options: LeaderOptions): Promise<Leader> {
     const { replication, own, logger, localRoutes, nodeVolumes } = options;
     const { store } = replication;
+    upgradeSwarm(store, logger, options.hostBeganWithWait ?? false);
     await using parts = new AsyncDisposableStack();
     const context = { store, clock: systemClock, logger };
     const recorder = parts.use(new Recorder(context));

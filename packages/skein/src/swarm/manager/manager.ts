@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { clone } from '@bufbuild/protobuf';
-import { newestDefaults } from '../../base/defaults.ts';
-import { type Logger, systemClock } from '../../base/index.ts';
+import { type Logger, SkeinError, systemClock } from '../../base/index.ts';
+import { releaseProblem } from '../../base/swarmkit/features.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ClusterSpec, NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
@@ -72,6 +72,8 @@ export interface ManagerOptions {
   readonly quotaBytes?: number | undefined;
   /** Routes of this host. Networks must not overlap them. */
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
+  /** See `upgradeSwarm`. */
+  readonly hostBeganWithWait?: boolean | undefined;
   /** Whether this host can reach the nodes' hosts. */
   readonly witness?: HostWitness | undefined;
   readonly nodeVolumes?: NodeVolumes | undefined;
@@ -250,11 +252,15 @@ export class Manager implements AsyncDisposable {
 
   /**
    * Connects to the leader's engine, for as long as it leads.
-   * @returns undefined if this manager leads. @throws RpcError if there is no leader before the signal aborts.
+   * @returns undefined if this manager leads. @throws RpcError if there is no leader before the signal aborts,
+   * SkeinError FailedPrecondition if its release is too old.
    */
   async connectLeader(signal: AbortSignal): Promise<Duplex | undefined> {
     const found = await this.#leader.find(signal);
     if ('services' in found) return undefined;
+    // It would ignore what later releases check, such as whom a registry login belongs to.
+    const problem = releaseProblem(this.#replication.store.view((tx) => tx.get('node', found.nodeId)) ?? {});
+    if (problem) throw new SkeinError('FailedPrecondition', `the leader ${problem}`);
     return await this.#leader.connect(found.nodeId, signal, (stop) => this.#peers.connectEngine(found.nodeId, stop));
   }
 
@@ -359,7 +365,6 @@ function createCluster(store: Store, { identity, localRoutes }: ManagerOptions, 
   createClusterObjects(store, {
     ...cluster,
     rootCa: clusterRootCa(cluster.authority),
-    defaultsRelease: newestDefaults,
     node: {
       id: identity.nodeId,
       availability: cluster.availability,

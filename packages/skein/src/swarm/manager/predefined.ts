@@ -29,9 +29,9 @@ import {
   predefinedLabel,
 } from './allocator/index.ts';
 import { withoutAuthority } from './ca/index.ts';
-import { clusterDefaults } from './defaults.ts';
 import { createBootstrapKeys } from './keymanager.ts';
 import { updateUnlockKey } from './unlock-key.ts';
+import { upgradedTo } from './upgrade.ts';
 import type { WireguardOffer } from './wireguard.ts';
 
 /** The name of every swarm's cluster object. */
@@ -70,8 +70,6 @@ export interface NewCluster {
     /** Its certificate in PEM, with the intermediates. */
     readonly certificate: Uint8Array;
   };
-  /** Without it, the swarm is like one that began before 0.4.0. */
-  readonly defaultsRelease?: string;
   readonly allocation?: NetworkAllocationOptions;
 }
 
@@ -92,7 +90,9 @@ export function createClusterObjects(store: Store, options: NewCluster): Cluster
       subnetSize: options.subnetSize,
       vxlanUdpPort: options.dataPathPort,
       wireguard: options.tunnel !== undefined,
-      ...clusterDefaults(options.defaultsRelease ?? ''),
+      waitsForVolumes: true,
+      answersForTasks: true,
+      defaultsRelease: upgradedTo,
     });
     // The root is new, so there is nothing to rotate.
     if (cluster.rootCa) cluster.rootCa.lastForcedRotation = cluster.spec?.caConfig?.forceRotate ?? 0n;

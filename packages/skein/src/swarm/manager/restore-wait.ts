@@ -16,7 +16,7 @@ import { explainWait, isOnNode, isWanted, stateOf } from './tasks.ts';
 export const restoreWaitMs = {
   /** For a node that is down. It may only have been down at the time of the backup. */
   down: 30_000,
-  /** After its assignments, for a dockerd or an earlier release, which do not report. The default stop grace period is 10 s. */
+  /** After its assignments, for a dockerd, which does not report. The default stop grace period is 10 s. */
   unreported: 15_000,
   /** For any node. */
   longest: 300_000,

@@ -216,7 +216,7 @@ export function isOutdated(tx: ReadTransaction, service: Service, task: Task): b
   const hasImage = isWanted(task) && stateOf(task) >= TaskState.READY && stateOf(task) <= TaskState.RUNNING;
   if (hasImage && wanted.runtime.case === 'container' && actual.runtime.case === 'container')
     wanted.runtime.value.pullOptions = actual.runtime.value.pullOptions;
-  // A manager of an earlier release drops the pin when it updates a service.
+  // dockerd drops the pin when it updates a service.
   if (!imagePinOf(wanted) && actual.runtime.case === 'container') actual.runtime.value.imagePin = undefined;
   // dockerd keeps the networks of early clients outside the template. Their first update here moves them into it.
   if (actual.networks.length === 0 && wanted.networks.length > 0) actual.networks = attachedNetworks(task);

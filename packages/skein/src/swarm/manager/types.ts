@@ -73,8 +73,6 @@ export interface Control {
 
   /** Sets whether managers answer requests about the containers of other nodes' tasks. */
   answerForTasks(isOn: boolean): void;
-  /** Gives the swarm and all its nodes the defaults of a release. */
-  adoptDefaults(release: string): void;
 
   /** @param image the container for `change.Image`, with its pin. Undefined for the default. */
   configureHttps(change: Partial<HttpsSettings>, image?: ContainerSpec): void;
@@ -121,7 +119,7 @@ export interface Control {
   ): Service;
   removeService(id: string): void;
   /** Spreads the tasks without data of these services, or of all. */
-  rebalance(references: readonly string[], isDryRun: boolean, oneAtATime?: boolean): Rebalancing;
+  rebalance(references: readonly string[], isDryRun: boolean): Rebalancing;
   rebalanceProgress(): RebalanceProgress;
 
   /** The images that a node has been told to fetch. Only the leader knows any. */

@@ -17,7 +17,7 @@ test('a node offers its key when it joins; a dockerd and an unusable address are
       code: 'InvalidArgument',
     });
   assert.throws(() => wireguardOffer(new Headers()), {
-    message: /WireGuard, which dockerd and older versions of Skein do not support/,
+    message: /WireGuard, which dockerd does not support/,
   });
 });
 

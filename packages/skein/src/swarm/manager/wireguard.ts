@@ -37,7 +37,7 @@ export function wireguardOffer(metadata: Headers): WireguardOffer {
   if (publicKey.length !== keyBytes)
     throw new SkeinError(
       'FailedPrecondition',
-      'the data path of this swarm is WireGuard, which dockerd and older versions of Skein do not support: install the current Skein on this node, and join again',
+      'the data path of this swarm is WireGuard, which dockerd does not support: install Skein on this node, and join again',
     );
   if (address === '' || isReachable(address)) return { publicKey, address };
   throw invalid(`WireGuard cannot use the data path address "${address}": choose another one with --data-path-addr`);

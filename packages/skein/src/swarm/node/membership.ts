@@ -38,6 +38,8 @@ export interface MembershipContext {
   /** Silence of the leader after which a manager wants another one, in milliseconds. */
   readonly electionMs?: number | undefined;
   readonly quotaBytes?: number | undefined;
+  /** See `upgradeSwarm`. */
+  readonly hostBeganWithWait?: boolean;
   /** Removes the containers of tasks that the agent could not remove in time, or did not know. */
   readonly afterLeaving?: () => Promise<void>;
   /** They encrypt a manager's files. */
@@ -232,6 +234,7 @@ export class Membership implements AsyncDisposable {
       localRoutes,
       electionMs: this.#context.electionMs,
       quotaBytes: this.#context.quotaBytes,
+      hostBeganWithWait: this.#context.hostBeganWithWait,
       witness: this.#host.witness,
       nodeVolumes: this.#context.nodeVolumes,
       httpProxies: this.#context.httpProxies,

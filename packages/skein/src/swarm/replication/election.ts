@@ -137,10 +137,9 @@ export class Election implements AsyncDisposable {
     );
   }
 
-  /** A manager of an earlier release answers something else, which counts as having a leader. */
   async #hasNoLeader(nodeId: string, signal: AbortSignal): Promise<boolean> {
-    const answer = (await this.#options.peers.ask(nodeId, { kind: 'leader' }, signal)) as Partial<LeaderAnswer>;
-    return answer.hasLeader === false;
+    const answer = (await this.#options.peers.ask(nodeId, { kind: 'leader' }, signal)) as LeaderAnswer;
+    return !answer.hasLeader;
   }
 
   #pause(milliseconds: number): Promise<void> {

@@ -205,7 +205,7 @@ export class Group implements AsyncDisposable {
       await unlessAborted(journal.drain(), AbortSignal.timeout(drainTimeoutMs)).catch(() => undefined);
       await this.#stepDown();
       await this.client.moveLeader(target.id, this.#ended.signal);
-      // Without this, an earlier release notices half a second later.
+      // Without this, the target may notice half a second later.
       const soon = AbortSignal.timeout(steadyPollMs);
       await this.#options.peers.ask(target.nodeId, { kind: 'elected' }, soon).catch(() => undefined);
     });

@@ -5,7 +5,7 @@
 
 export { auditReplication } from './audit.ts';
 export { noLeader } from './errors.ts';
-export { etcdRelease, etcdVersion, findEtcd, releaseBefore36 } from './etcd-program.ts';
+export { etcdRelease, findEtcd, releaseBefore36 } from './etcd-program.ts';
 export { killStrayEtcd, openReplication, storePath } from './replication.ts';
 export { noticeRestore } from './restored.ts';
 export { hasVote, readSavedState } from './saved-state.ts';

@@ -172,9 +172,10 @@ export class OwnMember implements AsyncDisposable {
       this.#uncertainSince = -Infinity;
       this.#options.onNewLeader?.();
     };
-    const { store, nodeId, electionMs } = this.#options;
-    const others = store.view((tx) => tx.list('node')).filter(({ id }) => id !== nodeId);
-    return new EtcdProcess({ ...this.#options, heartbeatMs: heartbeatFor(electionMs, others), onExit }, beginning);
+    return new EtcdProcess(
+      { ...this.#options, heartbeatMs: heartbeatFor(this.#options.electionMs), onExit },
+      beginning,
+    );
   }
 
   meet(managers: readonly string[]): void {

@@ -11,8 +11,8 @@ export interface NodeQueries {
   /**
    * Asks a node. A question to this node itself takes a local shortcut.
    * @param nodeId swarm node ID. Outside of a swarm, '' is this node.
-   * @throws SkeinError Unavailable (with the address) if the node does not answer, DeadlineExceeded if it is too busy, Unimplemented for a dockerd or an
-   * older node, or the error of the node's handler.
+   * @throws SkeinError Unavailable (with the address) if the node does not answer, DeadlineExceeded if it is too busy, Unimplemented for a dockerd,
+   * or the error of the node's handler.
    */
   ask(nodeId: string, name: string, request: JsonValue, signal: AbortSignal): Promise<JsonValue>;
   /** @returns the other nodes known from gossip. Managers leave out dead ones that were removed from the swarm. */
@@ -25,7 +25,7 @@ export interface NodeChannels {
   serve(name: string, handler: ChannelHandler): void;
   /**
    * Opens a channel to a node, which may be this one. The caller disposes of it, and `signal` also closes it.
-   * @throws SkeinError Unavailable if the node does not answer, Unimplemented for an older node.
+   * @throws SkeinError Unavailable if the node does not answer, Unimplemented for a dockerd.
    */
   open(nodeId: string, name: string, request: JsonValue, signal: AbortSignal): Promise<Channel>;
 }

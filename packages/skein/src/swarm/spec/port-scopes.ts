@@ -1,8 +1,8 @@
 /**
  * The labels `skein.publish.*`, which open a published port on some addresses or nodes only.
  *
- * A dockerd or an earlier release would open such a port everywhere. So specs and tasks store it in `scopedPorts`, which
- * those do not know, instead of `ports`.
+ * A dockerd would open such a port everywhere. So specs and tasks store it in `scopedPorts`, which
+ * it does not know, instead of `ports`.
  */
 import { create } from '@bufbuild/protobuf';
 import { closest, didYouMean, RpcError, rpcInvalid } from '../../base/index.ts';

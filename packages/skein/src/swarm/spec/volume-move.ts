@@ -34,7 +34,7 @@ export function checkSource(
   };
 }
 
-/** @param generation undefined if a manager of an earlier release orders the move. @returns the identity of the target's copy. */
+/** @param generation undefined for a move that an earlier release has begun. @returns the identity of the target's copy. */
 export const arrivedAs = (
   source: VolumeIdentity | undefined,
   generation: number | undefined,

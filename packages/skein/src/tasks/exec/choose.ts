@@ -85,8 +85,5 @@ function obstacleOf(task: Task, node: Node, feature: TaskFeature): SkeinError | 
   if (hasFeature(node, feature)) return undefined;
   const container = task.status?.container?.containerId.slice(0, 12) || 'CONTAINER';
   const otherWay = feature === 'task-exec' ? `run "docker exec ${container} …" there, or ` : '';
-  return new SkeinError(
-    'Unimplemented',
-    `${where}, which has dockerd or an earlier release of Skein: ${otherWay}upgrade it`,
-  );
+  return new SkeinError('Unimplemented', `${where}, which has dockerd: ${otherWay}migrate it`);
 }

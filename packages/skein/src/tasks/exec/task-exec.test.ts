@@ -57,12 +57,12 @@ test('a target is a service, a slot, the node of a global service, or the name o
   assert.throws(() => choose('nosuch.1'), { code: 'NotFound' });
 });
 
-test('a task on a dockerd or an earlier release is passed over, or refused with a remedy', async () => {
+test('a task on a dockerd is passed over, or refused with a remedy', async () => {
   await using cluster = new TestCluster();
   cluster.addNode('n0', withoutFeatures);
   cluster.control.createService(serviceSpec('agent', { global: true }));
   cluster.run(1_000);
   assert.equal(chooseTask(cluster.control, 'agent').nodeId, 'n1');
-  const message = /runs on host-n0, which has dockerd or an earlier release of Skein: run "docker exec /;
+  const message = /runs on host-n0, which has dockerd: run "docker exec /;
   assert.throws(() => chooseTask(cluster.control, 'agent.host-n0'), { code: 'Unimplemented', message });
 });

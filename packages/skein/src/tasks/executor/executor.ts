@@ -69,8 +69,6 @@ export interface ContainerExecutorOptions {
   readonly engineLabels: () => Readonly<Record<string, string>>;
   /** @returns plugins that say what else this engine can do. */
   readonly morePlugins: () => readonly { readonly type: string; readonly name: string }[];
-  /** Gives the host the swarm's defaults. */
-  readonly adoptDefaults?: (release: string) => Promise<void>;
   /** @returns what new overlay networks have to fit. */
   readonly hostNetwork?: () => HostNetwork;
   /** Resources of this host that services can reserve. */
@@ -162,7 +160,6 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       network && address && isOverlay(network) ? [{ network: overlayNetworkOf(network), address }] : [],
     );
     await this.#options.cluster.configure(node, attachments);
-    if (node.defaultsRelease) await this.#options.adoptDefaults?.(node.defaultsRelease);
   }
 
   async setManagers(managers: readonly WeightedPeer[]): Promise<void> {
@@ -232,7 +229,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   controller(task: Task, dependencies: Dependencies): TaskController {
     const admit = (): void => {
       this.#options.policy?.admit(task);
-      // The scheduler of dockerd or of an earlier release does not know these labels.
+      // The scheduler of dockerd does not know these labels.
       requireAllowed(this.#options.morePlugins(), hostAccessOf(containerSpecOf(task)?.labels ?? {}));
     };
     if (task.spec?.runtime.case === 'attachment')

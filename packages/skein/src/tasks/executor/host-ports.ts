@@ -13,7 +13,7 @@ export const protocolName = {
 } as const;
 
 /**
- * @returns the task's ports with their scopes. A dockerd or an earlier release as the manager does not read the labels, so
+ * @returns the task's ports with their scopes. A dockerd as the manager does not read the labels, so
  * the node does.
  */
 export function portsOf({ endpoint, serviceAnnotations }: Task): PortConfig[] {

@@ -49,7 +49,7 @@ export class NodePolicy {
     }
   }
 
-  /** @param source undefined if the manager is a dockerd or an earlier release. The last rules then stay in force. */
+  /** @param source undefined if the manager is a dockerd. The last rules then stay in force. */
   receive(source: RuleSource | undefined): Promise<void> {
     return this.#queue.run(async () => {
       const rules = source === undefined ? (this.#rules ?? noRules) : compileRules(source);
@@ -79,7 +79,7 @@ export class NodePolicy {
     if (this.#manager === 'unheard') throw new TemporaryError(`waiting for the policy rules of ${missing}`);
     throw new SkeinError(
       'FailedPrecondition',
-      `cannot enforce the policy labels of ${missing}, because the leading manager is a dockerd or an earlier Skein: ` +
+      `cannot enforce the policy labels of ${missing}, because the leading manager is a dockerd: ` +
         'run this version of Skein on the managers, or remove the labels',
     );
   }

@@ -33,7 +33,7 @@ export class NodeServiceList {
     }
   }
 
-  /** @param change undefined if the manager is a dockerd or an earlier release, or the host has left the swarm. */
+  /** @param change undefined if the manager is a dockerd, or the host has left the swarm. */
   receive(change: ServiceListChange | undefined, isComplete: boolean): void {
     const { file, logger } = this.#options;
     if (isComplete) this.#services = new Map();

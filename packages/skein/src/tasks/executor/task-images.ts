@@ -57,7 +57,7 @@ export class ImageFetch {
     const isLocal = await this.#isLocal();
     if (isLocal && (isCurrent || /(^|@)sha256:[0-9a-f]{64}$/.test(image))) return undefined;
     const stored = decodeRegistryAuth(pullOptions?.registryAuth);
-    // dockerd and earlier releases keep a service's login when its image moves to another registry.
+    // dockerd keeps a service's login when its image moves to another registry, and earlier releases have stored such logins.
     const auth = stored && isLoginFor(stored, image) ? stored : undefined;
     try {
       // A name without a tag would mean all tags.

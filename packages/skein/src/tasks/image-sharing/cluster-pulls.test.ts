@@ -41,12 +41,7 @@ async function swarmOf(context: TestContext, image = name) {
     cluster.addNode(manager.nodeId, (node) => {
       node.managerStatus = create(ManagerStatusSchema, { leader });
     });
-  const setDefaults = (defaultsRelease: string): void =>
-    cluster.store.update((tx) => {
-      for (const each of tx.list('cluster')) tx.update('cluster', { ...each, defaultsRelease });
-    });
   setLeader(true);
-  setDefaults('0.5.0');
   const spec = serviceSpec('app', { global: true });
   const placement = create(PlacementSchema, { constraints: [`node.id!=${manager.nodeId}`] });
   const pullOptions = create(ContainerSpec_PullOptionsSchema, { registryAuth: btoa(JSON.stringify(auth)) });
@@ -88,15 +83,12 @@ async function swarmOf(context: TestContext, image = name) {
   assert.equal(await pull(first), 'registry');
   const allows = ({ nodeId }: TestNode, name: string): boolean =>
     cluster.store.view((tx) => Boolean(entitlement(cluster.control, tx, nodeId, { name, login })));
-  return { manager, first, second, cluster, clock, allows, serve, pull, setLeader, setDefaults };
+  return { manager, first, second, cluster, clock, allows, serve, pull, setLeader };
 }
 
-test('a node gets an image from another one, unless the swarm has no leader or earlier defaults', async (context) => {
-  const { manager, second, pull, setLeader, setDefaults } = await swarmOf(context);
+test('a node gets an image from another one, unless the swarm has no leader', async (context) => {
+  const { manager, second, pull, setLeader } = await swarmOf(context);
   assert.equal(await pull(second), 'node');
-  setDefaults('0.4.0');
-  assert.equal(await pull(second), 'registry');
-  setDefaults('0.5.0');
   setLeader(false);
   assert.equal(await pull(second), 'registry');
   setLeader(true);

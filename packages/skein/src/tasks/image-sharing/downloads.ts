@@ -94,9 +94,9 @@ export class ImageDownloads {
     const nodes = this.#options.queries.nodes();
     const reasons = [...failures]
       .filter(([, { code }]) => code !== 'NotFound')
-      .map(([nodeId, { error, code }]) => {
+      .map(([nodeId, { error }]) => {
         const name = nodes.find((node) => node.nodeId === nodeId)?.hostname || nodeId;
-        return `manager ${name}: ${code === 'Unimplemented' ? 'its release of Skein cannot send images' : errorText(error)}`;
+        return `manager ${name}: ${errorText(error)}`;
       });
     return reasons.length === 0
       ? new SkeinError('NotFound', `no manager has ${id}: build or load it on a manager, and update the service`)

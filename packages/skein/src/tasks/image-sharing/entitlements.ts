@@ -11,7 +11,7 @@ import {
   type RegistryAuth,
   repositoryName,
 } from '../../runtime/container/index.ts';
-import { type Control, hasDefault, isAlive, isWanted } from '../../swarm/manager/index.ts';
+import { type Control, isAlive, isWanted } from '../../swarm/manager/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import { answerAsLeader, askLeader, type LeaderOptions } from './ask-leader.ts';
 import { accessQuestion, accessShape, type WantedImage } from './protocol.ts';
@@ -33,7 +33,6 @@ export function entitlement(
   nodeId: string,
   image: WantedImage,
 ): ContainerSpec | undefined {
-  if ('name' in image && !hasDefault(tx, 'shared-pulls')) return undefined;
   return entitledSpecs(control, tx, nodeId).find((spec) => {
     if ('id' in image) return spec.imagePin?.id === image.id;
     const reference = ignoring(['InvalidArgument'], () => parseReference(spec.image));
@@ -71,7 +70,7 @@ export async function requireEntitlement(
     swarm.control().store.view((tx) => entitlement(swarm.control(), tx, nodeId, image) !== undefined);
   if (swarm.status().controlAvailable) {
     if (isInStore()) return;
-    // The node may have heard of its task before this manager, and a leader of an earlier release would not answer.
+    // The node may have heard of its task before this manager.
     if ('id' in image) await swarm.managerGroup()?.current(signal);
     if (isInStore()) return;
   }

@@ -159,14 +159,6 @@ test('nodes that cannot get images run a plain name with a warning, and never NA
   assert.deepEqual(nodes().sort(), ['n1', 'n2']);
 });
 
-test('a client gets no local digest while a manager of an earlier release could store it', async () => {
-  await using swarm = new Swarm();
-  swarm.images.n1 = build(1);
-  assert.equal((await swarm.pins.resolve('app:latest', async () => true))?.digest, build(1).content);
-  swarm.changeNode('n2', withoutFeatures);
-  assert.equal(await swarm.pins.resolve('app:latest', async () => true), undefined);
-});
-
 test("nodes' own builds come first until a manager builds the name again", async () => {
   await using swarm = new Swarm();
   swarm.images.n1 = build(1);

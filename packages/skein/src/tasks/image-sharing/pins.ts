@@ -51,8 +51,6 @@ export class ImagePins {
     isInRegistry: () => Promise<boolean>,
   ): Promise<Record<'id' | 'digest', string> | undefined> {
     if (name.includes('@') || !this.#options.swarm.status().controlAvailable) return undefined;
-    // A leader of an earlier release would store the digest, which no node can find.
-    if (!this.#managers().every(sharesImages)) return undefined;
     const { found } = await this.#lookUp(name);
     if (!found?.isLocal) return undefined;
     // dockerd took the registry's image for this name, and a migration must not change that.
@@ -134,7 +132,7 @@ export class ImagePins {
     return this.#nodes().filter(({ managerStatus }) => managerStatus !== undefined);
   }
 
-  /** @returns the nodes with dockerd or an earlier release. */
+  /** @returns the nodes with dockerd. */
   #otherNodes(): Node[] {
     return this.#nodes().filter((node) => node.description !== undefined && !sharesImages(node));
   }

@@ -128,13 +128,6 @@ export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
   drain?: NodeDrain | undefined;
 
   /**
-   * Skein's own: the release whose defaults the host has to take. Empty if it keeps its own.
-   *
-   * @generated from field: string defaults_release = 1011;
-   */
-  defaultsRelease: string;
-
-  /**
    * Skein's own: the tasks with the restart condition `on-failure` that ran here when the host announced its shutdown.
    *
    * @generated from field: repeated string interrupted_tasks = 1012;
@@ -875,14 +868,14 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   awaitedNode: string;
 
   /**
-   * Skein's own: the release whose defaults the swarm has. Empty if it began before 0.5.0, and has adopted none.
+   * Skein's own: the release whose defaults the swarm has. A leader first upgrades a swarm that has others.
    *
    * @generated from field: string defaults_release = 1011;
    */
   defaultsRelease: string;
 
   /**
-   * Skein's own: the names of the defaults whose value the user has set.
+   * Skein's own: the names of the defaults whose value the user has set under 0.5.0.
    *
    * @generated from field: repeated string chosen_defaults = 1012;
    */

@@ -57,7 +57,6 @@ async function checkSignature(directory: string, sums: Buffer, loader: Loader): 
   const file = `${directory}SHA256SUMS.sig`;
   const signature = await contentOf(file, loader).catch((cause: unknown) => {
     if (!(cause instanceof CommandError)) throw cause;
-    // Release 0.4.0 has no signature.
     const isMissing = isUrl(file) ? cause instanceof NotFound : !existsSync(file);
     if (isMissing && !isOrigin(directory, loader.origin)) return undefined;
     const refusal = `Nothing was installed, because this command needs that signature.\n${distrustOf(file)}`;

@@ -5,7 +5,7 @@ import type { Context } from '../../command/command.ts';
 import { type Listing, type ListOptions, printList } from '../../output/index.ts';
 import { type KeyLine, wordsWithRole } from '../authorized-keys.ts';
 import { Daemon } from './daemon.ts';
-import { checksGrants, readGrants, standsAlone, termsOf } from './grants.ts';
+import { readGrants, standsAlone, termsOf } from './grants.ts';
 import { type KeyFile, readKeyFiles } from './key-files.ts';
 import { nameOf } from './roles.ts';
 
@@ -42,9 +42,9 @@ function rowsOf(stored: SwarmGrants, files: readonly KeyFile[]): Row[] {
   for (const { node, lines } of files)
     for (const line of lines) {
       const { name, key, role } = line;
-      if (name === undefined || !(role || checksGrants(node))) continue;
+      if (name === undefined) continue;
       const known = rows.find((row) => fits(line, row));
-      const works = standsAlone(stored, line) || !checksGrants(node);
+      const works = standsAlone(stored, line);
       if (known && (works || known.keptIn === 'swarm')) known.nodes.push(nameOf(node));
       else if (role && works) rows.push({ role, key, keptIn: 'authorized_keys', nodes: [nameOf(node)] });
     }

@@ -2,37 +2,25 @@
 
 import { CommandError } from '../../../base/command-error.ts';
 import type { AccessRequest, SwarmGrants, SwarmNode } from '../../../base/engine-api/index.ts';
-import { EngineError } from '../../../base/engine-client/errors.ts';
 import { errorText } from '../../../base/errors.ts';
 import { readSettingsFile } from '../../../base/input/files.ts';
-import type { Feature } from '../../../base/swarmkit/features.ts';
+import { type Feature, isOutdatedVersion, oldestRelease } from '../../../base/swarmkit/features.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
-import { fingerprintOf, grantLine, isWholeKey, type KeyLine, wordsWithKey, wordsWithRole } from '../authorized-keys.ts';
+import { fingerprintOf, grantLine, isWholeKey, type KeyLine, wordsWithKey } from '../authorized-keys.ts';
 import { Daemon } from './daemon.ts';
 import { grantWarnings } from './grant-warnings.ts';
 import { type KeyFile, readKeyFiles, replaceLines } from './key-files.ts';
 import { isManager, nameOf, sshOf } from './roles.ts';
 
-const noGrants: SwarmGrants = { Grants: [], RevokedNames: [], RevokedKeys: [] };
-
 const announces = (node: SwarmNode, feature: Feature): boolean =>
   node.Description?.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Skein' && Name === feature) ?? false;
-
-/** A node with an earlier release admits whatever its own lines say. */
-export const checksGrants = (node: SwarmNode): boolean => announces(node, 'grants');
-
-/** A manager of an earlier release does not have the routes. */
-function unlessEarlier(error: unknown): undefined {
-  if (error instanceof EngineError && error.status === 404) return undefined;
-  throw error;
-}
 
 export const readGrants = (daemon: Daemon): Promise<{ nodes: SwarmNode[]; stored: SwarmGrants }> =>
   daemon.ask(async (client) => ({
     nodes: await client.list('/nodes'),
-    stored: (await client.get('/skein/grants').catch(unlessEarlier)) ?? noGrants,
+    stored: await client.get('/skein/grants'),
   }));
 
 /** @returns whether the line is a grant of 0.4.0 that the swarm has neither revoked nor replaced. */
@@ -45,7 +33,7 @@ export const standsAlone = (
   !RevokedKeys.includes(key) &&
   !Grants.some(({ Name, Key }) => Name === name || Key === key);
 
-/** @returns the flags of a role that 0.4.0 does not have, with their values. */
+/** @returns the flags of a role's terms, with their values. */
 export function termsOf(role: AccessRequest): string[] {
   if (role.Role === 'read') return [];
   const { Domains: domain, Volumes: volume, Secrets: secret, Configs: config, Egress, Addresses } = role;
@@ -75,25 +63,14 @@ export async function grant(context: Context, role: AccessRequest, keyFile: stri
   const Key = fingerprintOf(publicKey);
   using daemon = new Daemon(context.client.host, context);
   const { nodes, stored } = await readGrants(daemon);
-  const managers = nodes.filter(isManager);
-  const earlier = managers.filter((node) => !checksGrants(node));
-  const isKept = earlier.length === 0;
-  if (!isKept && earlier.length < managers.length)
-    throw new CommandError(
-      `the managers have different releases, and ${earlier.map(nameOf).join(', ')} cannot check grants: run "${program} cluster upgrade" first`,
-    );
-  const [term] = termsOf(role);
-  if (!isKept && term)
-    throw new CommandError(`the managers' release does not know ${term}: run "${program} cluster upgrade" first`);
-  // A worker of an earlier release would keep admitting the name's former key or role.
-  const files = await readKeyFiles(context, nodes, (node) => isManager(node) || !checksGrants(node));
+  const files = await readKeyFiles(context, nodes, isManager);
   // The grant would lock the former key out, and let the new one in nowhere.
-  if (files.every(({ node, failure }) => failure !== undefined || !isManager(node)))
+  if (files.every(({ failure }) => failure !== undefined))
     throw new CommandError([...files.flatMap(({ failure }) => failure ?? []), 'Nothing was changed.'].join('\n'));
   // sshd takes the first line with a key.
   const isRival = (line: KeyLine): boolean =>
     line.key === Key && line.name !== Name && (line.name === undefined || standsAlone(stored, line));
-  const rival = files.find(({ node, lines }) => isManager(node) && lines.some(isRival));
+  const rival = files.find(({ lines }) => lines.some(isRival));
   if (rival)
     throw new CommandError(
       `authorized_keys on ${nameOf(rival.node)} has this key already, with other rights: use a key of its own`,
@@ -105,25 +82,22 @@ export async function grant(context: Context, role: AccessRequest, keyFile: stri
       stored.Grants.find((each) => each.Name === Name),
     ),
   );
-  if (isKept) await daemon.ask((client) => client.send('/skein/grants', { body: { ...role, Key } }));
+  await daemon.ask((client) => client.send('/skein/grants', { body: { ...role, Key } }));
   for (const warning of warnings) context.err.write(`Warning: ${warning}\n`);
-  const line = grantLine(Name, publicKey, isKept ? wordsWithKey(Name, publicKey) : wordsWithRole(role));
+  const line = grantLine(Name, publicKey, wordsWithKey(Name, publicKey));
   // Writing a line ends the key's open connections, so a repeated command leaves a correct one alone.
   const isCorrect = (file: KeyFile): boolean =>
-    isKept &&
     namesIn(file, Name, [Key]).length === 1 &&
     file.lines.some((each) => each.name === Name && each.key === Key && !each.role);
   const written = await Promise.all(
-    files.map((file) => {
-      if (!isManager(file.node)) return replaceLines(context, file, namesIn(file, Name, [Key]));
-      return isCorrect(file) ? file : replaceLines(context, file, [Name, ...namesIn(file, Name, [Key])], line);
-    }),
+    files.map((file) =>
+      isCorrect(file) ? file : replaceLines(context, file, [Name, ...namesIn(file, Name, [Key])], line),
+    ),
   );
   for (const { node, failure } of written)
-    if (!failure && isManager(node))
-      context.out.write(`${nameOf(node)}: ${Name} has the role ${role.Role} at ${sshOf(node)}\n`);
+    if (!failure) context.out.write(`${nameOf(node)}: ${Name} has the role ${role.Role} at ${sshOf(node)}\n`);
   const failures = written.flatMap(({ failure }) => failure ?? []);
-  const unable = role.Role === 'deploy' && isKept ? nodes.filter((node) => !announces(node, 'grant-limits')) : [];
+  const unable = role.Role === 'deploy' ? nodes.filter((node) => !announces(node, 'grant-limits')) : [];
   if (unable.length > 0)
     context.err.write(
       `Warning: ${unable.map(nameOf).join(', ')} cannot check who owns a volume, so the key's services with new volumes do not run there: run this version of Skein on these nodes\n`,
@@ -141,20 +115,18 @@ export async function revoke(context: Context, Name: string): Promise<void> {
     );
   });
   const record = (Keys: string[]) =>
-    daemon.ask((client) =>
-      client.send('/skein/grants/revoke', { body: { Name, Keys } }).then(() => true, unlessEarlier),
-    );
+    daemon.ask((client) => client.send('/skein/grants/revoke', { body: { Name, Keys } }));
   // The key must not stay valid while ssh waits for a node. The name counts even if no line is found: a host may have left for a while.
-  const isRecorded = (await record([])) === true;
+  await record([]);
   const granted = stored.Grants.filter((each) => each.Name === Name).map(({ Key }) => Key);
   const files = await readKeyFiles(context, nodes);
   const found = files.flatMap(({ lines }) => lines.filter(({ name }) => name === Name).map(({ key }) => key));
   // A forgotten line may have a key that belongs to another grant by now.
   const isFree = (key: string): boolean => !stored.Grants.some((each) => each.Key === key && each.Name !== Name);
   const keys = [...new Set([...granted, ...found])].filter(isFree);
-  if (isRecorded && keys.length > granted.length) await record(keys);
+  if (keys.length > granted.length) await record(keys);
   const cleaned = await Promise.all(files.map((file) => replaceLines(context, file, namesIn(file, Name, keys))));
-  const gaps = cleaned.flatMap((file) => gapAt(context, file, { Name, keys, isRecorded }) ?? []);
+  const gaps = cleaned.flatMap((file) => gapAt(context, file, Name, keys) ?? []);
   if (gaps.length > 0)
     throw new CommandError(
       [...gaps, `${Name} may still have access there: correct that, and run the command again.`].join('\n'),
@@ -163,21 +135,16 @@ export async function revoke(context: Context, Name: string): Promise<void> {
     const hint = stored.RevokedNames.includes(Name)
       ? 'it was revoked before'
       : `check the name with "${program} cluster grants"`;
-    throw new CommandError(
-      `no manager had a grant called ${Name}: ${hint}${isRecorded ? '. The swarm refuses that name in any case' : ''}`,
-    );
+    throw new CommandError(`no manager had a grant called ${Name}: ${hint}. The swarm refuses that name in any case`);
   }
-  if (!isRecorded)
-    context.err.write(
-      'Warning: a manager has an earlier release, so the swarm has not recorded this. The lines are removed from all its nodes\n',
-    );
 }
 
 /** Reports the outcome on a node. @returns why the key may still work there. */
 function gapAt(
   { out, err }: Context,
   { node, lines, failure }: KeyFile,
-  { Name, keys, isRecorded }: { Name: string; keys: readonly string[]; isRecorded: boolean },
+  Name: string,
+  keys: readonly string[],
 ): string | undefined {
   if (failure === undefined) {
     if (lines.some(({ key }) => keys.includes(key)))
@@ -185,8 +152,8 @@ function gapAt(
     if (isManager(node) && keys.length > 0) out.write(`${nameOf(node)}: ${Name} has no access at ${sshOf(node)}\n`);
     return undefined;
   }
-  if (!isRecorded || !checksGrants(node))
-    return `${failure}\n  The swarm cannot keep the key out of ${nameOf(node)}, because that node or a manager has an earlier release.`;
+  if (isOutdatedVersion(node.Description?.Engine?.EngineVersion ?? oldestRelease))
+    return `${failure}\n  The swarm cannot keep the key out of ${nameOf(node)}, because its release is too old: upgrade it.`;
   err.write(
     `Warning: ${failure}\n  ${nameOf(node)} may keep a line for ${Name}, but asks the swarm and refuses the key.\n`,
   );

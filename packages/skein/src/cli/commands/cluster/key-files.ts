@@ -27,7 +27,7 @@ as_user() { runuser -u "$user" -- sh -ec "$@"; }
 keys=$(getent passwd "$user" | cut -d: -f6)/.ssh/authorized_keys
 show() { as_user '[ ! -e "$0" ] || cat "$0"' "$keys"; }`;
 
-/** Also ends the names' open connections, which a daemon of 0.4.0 would keep. */
+/** Also ends the names' open connections. */
 const replaceScript = (names: readonly string[], line: string): string => `
 before=$(show)
 rest=$(printf '%s\\n' "$before" | awk -v marks=${shellWord(` ${names.map(markOf).join(' ')} `)} '!NF || !index(marks, " " $NF " ")')

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import type { SwarmNode, Vacating } from '../../../base/engine-api/index.ts';
-import { EngineError } from '../../../base/engine-client/errors.ts';
 import { errorText } from '../../../base/errors.ts';
 import type { Client } from '../../client/client.ts';
 import type { Context } from '../../command/command.ts';
@@ -92,14 +91,7 @@ export async function rebootCluster(
   out.write(`Rebooted ${nodes.map(nameOf).join(', ')}. The doctor passes.\n`);
 }
 
-function readPlan(client: Client, node: SwarmNode): Promise<Vacating> {
-  return client.get(`/skein/nodes/${node.ID}/vacate`).catch((cause: unknown) => {
-    if (!(cause instanceof EngineError) || ![404, 501].includes(cause.status)) throw cause;
-    throw new CommandError(
-      `the managers need Skein 0.5.0 or later: run "${program} cluster upgrade" (${cause.message})`,
-    );
-  });
-}
+const readPlan = (client: Client, node: SwarmNode): Promise<Vacating> => client.get(`/skein/nodes/${node.ID}/vacate`);
 
 async function containerNotes(client: Client, node: SwarmNode): Promise<string[]> {
   const names = (await client.list('/containers/json'))

@@ -3,11 +3,10 @@ import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
+import { isOutdatedVersion, wayToUpgrade } from '../../../base/swarmkit/features.ts';
 import type { DoctorReport } from '../../../observe/doctor/index.ts';
 import { settingsPath } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
-import { program } from '../../program.ts';
-import { readDiff } from '../defaults.ts';
 import { reportText } from '../doctor.ts';
 import { saveBackup } from '../swarm/backup.ts';
 import { packageObstacles } from './checks.ts';
@@ -15,7 +14,7 @@ import { Daemon } from './daemon.ts';
 import type { Package } from './deb.ts';
 import { install, packageDirectory } from './install.ts';
 import type { JoinOptions } from './join.ts';
-import { type Existing, nodeOf, readSwarm } from './join-plan.ts';
+import { nodeOf, readSwarm } from './join-plan.ts';
 import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
 import { updateAdvice } from './origin.ts';
 import { originAdvice, packageFor, packagesFor } from './packages.ts';
@@ -46,6 +45,9 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   const manager = owner.use(new Daemon(context.client.host, context));
   const known = upgradeOrder((await readSwarm(manager)).nodes);
   const hosts = await surveyMembers(context, known, owner);
+  const outdated = hosts.find(({ facts }) => facts.installed !== '' && isOutdatedVersion(facts.installed));
+  if (outdated)
+    throw new CommandError(`${outdated.server.name} has Skein ${outdated.facts.installed}: ${wayToUpgrade}`);
   const packages = await packagesFor(context, hosts, sources);
   // The survey has waited for the installation of an interrupted run.
   const existing = await readSwarm(manager);
@@ -76,7 +78,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
     out.write(`All hosts run Skein ${version} already.\n${originAdvice(sources)}`);
-    return await finish(context, manager, existing);
+    return teachManagers(context, existing.nodes);
   }
   const unlockKey = await unlockKeyOf(context, existing);
   await resumably(context, async () => {
@@ -93,20 +95,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     }
   });
   out.write(`${reportText(report)}All hosts run Skein ${version}.\n${updateAdvice(version)}`);
-  await finish(context, manager, existing);
-}
-
-/** An upgrade changes no default, so this names the new ones. */
-async function finish(context: Context, manager: Daemon, { nodes }: Existing): Promise<void> {
-  teachManagers(context, nodes);
-  // The manager's restart has ended the connection.
-  manager[Symbol.dispose]();
-  const diff = await manager.ask(readDiff).catch((error: unknown) => {
-    if (!(error instanceof CommandError)) throw error;
-    return void context.err.write(`Warning: cannot look for new defaults: ${error.message}\n`);
-  });
-  const names = diff?.Changes.map(({ Name }) => Name).join(', ');
-  if (names) context.out.write(`New defaults are available: ${names}. See "${program} defaults diff".\n`);
+  teachManagers(context, existing.nodes);
 }
 
 async function upgradeHost(

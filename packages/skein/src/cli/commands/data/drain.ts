@@ -7,7 +7,7 @@ import { stateNumber, stateOf } from '../../../base/engine-client/progress.ts';
 import { type Context, command } from '../../command/command.ts';
 import { humanSize } from '../../output/index.ts';
 import { program } from '../../program.ts';
-import { followMove, leaveFlag, moveVolume, patiently, untilRunning } from './follow.ts';
+import { followMove, leaveFlag, patiently, untilRunning } from './follow.ts';
 
 const pollMs = 200;
 /** Shorter waits are not worth a line. */
@@ -53,15 +53,14 @@ export async function carryOutDrain(context: Context, id: string, name: string, 
   const plan = await readPlan(context, id, leaveBehind);
   refuseObstacles(plan, name);
   const begin = () => client.send(`/skein/nodes/${id}/drain`, { body: { LeaveBehind: leaveBehind } });
-  const isBegun = await patiently(context, begin).then(() => true, unlessMissing);
-  await (isBegun ? followDrain(context, id, name) : drainFromHere(context, id, name, leaveBehind));
+  await patiently(context, begin);
+  await followDrain(context, id, name);
   await untilRunning(context, plan.Tasks, (nodeId) => nodeId !== id, `${name} is drained, but `);
   await untilEmpty(context, id, name);
 }
 
-function unlessMissing(error: unknown): false {
-  if (error instanceof EngineError && [404, 405].includes(error.status)) return false;
-  throw error;
+function unlessMissing(error: unknown): void {
+  if (!(error instanceof EngineError && error.status === 404)) throw error;
 }
 
 async function followDrain(context: Context, id: string, name: string): Promise<void> {
@@ -88,26 +87,6 @@ async function followDrain(context: Context, id: string, name: string): Promise<
       err.write(`The manager continues the drain, if it can. To end it: ${program} node drain --cancel ${name}\n`);
     throw error;
   }
-}
-
-/** For a leader of an earlier release. */
-async function drainFromHere(context: Context, id: string, name: string, leaveBehind: boolean): Promise<void> {
-  const { client } = context;
-  // Volumes go first: a drained node's tasks would start elsewhere without them. More may have come meanwhile.
-  let plan = await readPlan(context, id, leaveBehind);
-  for (; plan.Moves.length > 0; plan = await readPlan(context, id, leaveBehind)) {
-    refuseObstacles(plan, name);
-    for (const { Volumes, NodeID } of plan.Moves)
-      await moveVolume(context, { Volume: Volumes[0] ?? '', Node: NodeID, From: id }, leaveBehind);
-  }
-  refuseObstacles(plan, name);
-  await patiently(context, async () => {
-    const { Spec, Version } = await client.get(`/nodes/${id}`);
-    await client.send(`/nodes/${id}/update`, {
-      query: { version: Version?.Index ?? undefined },
-      body: { ...Spec, Availability: 'drain' },
-    });
-  });
 }
 
 export function describeDrain({ Moves, Tasks, Unused }: DrainPlan): string[] {

@@ -44,8 +44,7 @@ export async function moveVolume(
   leavesBehind: boolean,
 ): Promise<void> {
   const { client, out, err, signal } = context;
-  // Earlier releases refuse the member.
-  const body = { ...relocation, ...(leavesBehind && { LeaveBehind: true }) };
+  const body = { ...relocation, LeaveBehind: leavesBehind };
   const { ID: id } = await patiently(context, () => client.post('/skein/volumes/moves', { body }));
   if (!id) {
     out.write(`Volume ${body.Volume} is on ${body.Node} already\n`);

@@ -16,7 +16,7 @@ export function describeMove(move: VolumeMove, isTerminal: boolean): string {
   return `${describeCopy(move)}${amount}${error && ` (the last attempt failed: ${error})`}`;
 }
 
-/** A leader of an earlier release names no round. */
+/** A leader that has just taken over knows no round yet. */
 function describeCopy({ From, To, Bytes, Round: round }: VolumeMove): string {
   const whole = `copying ${humanSize(Bytes)} from ${From} to ${To}`;
   return round ? `round ${round.Number}: ${round.Number === 1 ? whole : 'copying what has changed'}` : whole;

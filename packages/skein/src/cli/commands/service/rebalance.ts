@@ -3,7 +3,6 @@ import { CommandError } from '../../../base/command-error.ts';
 import type { RebalanceProgress } from '../../../base/engine-api/index.ts';
 import { type Context, command } from '../../command/command.ts';
 import { patiently } from '../data/follow.ts';
-import { waitForService } from './progress.ts';
 
 const pollMs = 500;
 
@@ -18,21 +17,17 @@ export const rebalance = command(
   async (context, flags, names) => {
     const { client, out, err } = context;
     const DryRun = flags.on('dry-run');
-    const { Tasks, Skipped, IsQueued } = await client.post('/skein/rebalance', {
-      body: { Services: names, DryRun },
+    const { Tasks, Skipped } = await client.post('/skein/rebalance', {
+      body: { Services: names, DryRun, OneAtATime: true },
     });
     for (const { Name, Node, Pauses } of Tasks) {
       const pause = Pauses ? ': its service pauses, because that is its only task' : '';
       out.write(`${DryRun ? 'Would move' : 'Moving'} ${Name} away from ${Node}${pause}\n`);
     }
-    if (Tasks.length === 0)
-      out.write(Skipped.length > 0 && IsQueued ? 'No task moves\n' : 'No task has a better node\n');
+    if (Tasks.length === 0) out.write(Skipped.length > 0 ? 'No task moves\n' : 'No task has a better node\n');
     if (Tasks.length > 0 && !DryRun && !flags.on('detach')) {
       const read = () => patiently(context, () => client.get('/skein/rebalance'));
-      if (IsQueued) await followRebalancing(context, read, flags.on('quiet'));
-      else
-        for (const service of new Set(Tasks.map(({ Name }) => serviceOf(Name))))
-          await waitForService(context, service, flags.on('quiet'));
+      await followRebalancing(context, read, flags.on('quiet'));
     }
     const skipped = Skipped.map(({ Service, Reason }) => `${Service} stays as it is: ${Reason}`);
     if (names.length > 0 && skipped.length > 0) throw new CommandError(skipped.join('\n'));

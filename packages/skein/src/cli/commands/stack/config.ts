@@ -17,12 +17,9 @@ export const configCommand = command(
   async (context, flags, [name]) => {
     const format = flags.text('format');
     if (format !== 'yaml' && format !== 'json') throw new CommandError(`invalid format ${format}: use yaml or json`);
-    const { checkAsManager, checkServices, refuseMistakes, stackDocument, yamlText } = await import(
-      '../../../compose/index.ts'
-    );
+    const { checkAsManager, checkServices, stackDocument, yamlText } = await import('../../../compose/index.ts');
     const skipInterpolation = flags.on('skip-interpolation');
     const stack = await readStack(context, flags, { stack: name, skipInterpolation });
-    if (!skipInterpolation) refuseMistakes(stack);
     if (!skipInterpolation) checkServices(stack);
     if (!skipInterpolation && flags.on('compose')) checkAsManager(stack);
     if (flags.on('quiet')) return;

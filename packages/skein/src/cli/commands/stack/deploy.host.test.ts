@@ -313,8 +313,8 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
   });
 
   const writer = (key: string, more = '') => `${key}: { image: a, volumes: ["/srv/data:/data"], ${more} }`;
-  async function deployWriters(engine: RecordingEngine, services: string[], ...flags: string[]) {
-    const words = ['deploy', '--detach=true', '--resolve-image=never', ...flags, '-c-', 'app'];
+  async function deployWriters(engine: RecordingEngine, services: string[]) {
+    const words = ['deploy', '--detach=true', '--resolve-image=never', '-c-', 'app'];
     const { exitCode, stderr } = await engine.skein(words, environment, `services: { ${services.join(', ')} }`);
     assert.equal(exitCode, 0, stderr);
     const records = engine.requests.slice(-services.length).map(({ body }) => body.Labels?.['skein.stack.writers']);
@@ -339,7 +339,7 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
     assert.deepEqual(await recordsOf(writer('postgres')), ['revision=3 replicas=1 services=app_postgres']);
   });
 
-  it('leaves an earlier stack without the record until --limit-writers, and warns of a renamed writer', async () => {
+  it("gives a stack of Docker's client the record", async () => {
     const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
     directories.push(directory);
     const Spec = {
@@ -350,15 +350,8 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
     await using engine = await RecordingEngine.start(directory, {
       services: [{ ID: 'old', Version: { Index: 1 }, Spec }],
     });
-    assert.deepEqual(await deployWriters(engine, [writer('db')]), { records: [undefined], stderr: '' });
-    const { stderr } = await deployWriters(engine, [writer('postgres')]);
-    assert.match(
-      stderr,
-      /^WARNING: app_postgres writes to \/srv\/data, and so does app_db, .* --prune, .* --limit-writers/,
-    );
-    const limited = { records: ['revision=1 replicas=1 services=app_postgres'], stderr: '' };
-    assert.deepEqual(await deployWriters(engine, [writer('postgres')], '--prune', '--limit-writers'), limited);
-    assert.deepEqual(await deployWriters(engine, [writer('postgres')]), limited);
+    const recorded = { records: ['revision=1 replicas=1 services=app_db'], stderr: '' };
+    assert.deepEqual(await deployWriters(engine, [writer('db')]), recorded);
   });
 
   it('reads standard input, and prunes services that the file does not define', async () => {
@@ -373,24 +366,17 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
     assert.ok(engine.requests.some(({ line }) => line === 'DELETE /services/services-app_one'));
   });
 
-  it('limits a port of 0.3.0 for 0.0.0.0 to IPv4 only when its service restarts anyway', async () => {
+  it('refuses a port for 0.0.0.0 if the manager would open it on IPv6, too', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
     directories.push(directory);
     await using engine = await RecordingEngine.start(directory);
-    const deployed = (port: string, image = 'web') =>
-      engine.skein(
-        ['deploy', '--detach=true', '--resolve-image=never', '-c-', 'app'],
-        environment,
-        `services: { web: { image: ${image}, ports: ["${port}"] } }`,
-      );
-    // What 0.3.0 has sent for the next file.
-    await deployed('80:80');
-    const before = engine.requests.at(-1)?.body;
-    const { exitCode, stderr } = await deployed('0.0.0.0:80:80');
-    assert.deepEqual([exitCode, engine.requests.at(-1)?.body], [0, before]);
-    assert.match(stderr, /open on IPv6.*skein service update --label-add skein.publish.80.address=0.0.0.0 app_web$/m);
+    const { stderr } = await engine.skein(
+      ['deploy', '--detach=true', '--resolve-image=never', '-c-', 'app'],
+      environment,
+      'services: { web: { image: web, ports: ["0.0.0.0:80:80"] } }',
+    );
     // This engine would ignore the label, as dockerd does.
-    assert.match((await deployed('0.0.0.0:80:80', 'other')).stderr, /would open it everywhere/);
+    assert.match(stderr, /would open it everywhere/);
   });
 
   it('keeps the digest of an earlier deployment unless the file names another image', async () => {

@@ -13,7 +13,6 @@ export const deployCommand = command(
   --build                       With --compose, build every service with "build", also if its image exists
   -d, --detach bool=true        Exit immediately instead of waiting for the stack services to converge (false with --compose)
   --dry-run                     Show what would change and restart, and leave the stack as it is
-  --limit-writers               Let only the file's services and replicas write to its volumes, as in a new stack
   --prune                       Prune services that are no longer referenced
   -q, --quiet                   Suppress progress output
   --resolve-image string=always Query the registry to resolve image digest and supported platforms ("always", "changed", "never")
@@ -45,7 +44,6 @@ export const deployCommand = command(
       compose,
       detach,
       timeoutMs: timeoutMsOf(flags),
-      limitWriters: flags.on('limit-writers'),
       prune: flags.on('prune'),
       resolveImage,
       credentials: (image) => credentialHeaders(context, image),

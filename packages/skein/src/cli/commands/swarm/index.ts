@@ -38,7 +38,7 @@ const init = command(
   },
 );
 
-/** @throws CommandError if the daemon ignored `--data-path`, as dockerd and older versions of Skein do. */
+/** @throws CommandError if the daemon ignored `--data-path`, as dockerd does. */
 async function requireWireguard(context: Context): Promise<void> {
   if ((await context.client.get('/swarm')).DataPath === 'wireguard') return;
   throw new CommandError(
@@ -139,7 +139,7 @@ const leave = command(
 );
 
 const ownFlags = `
-  --remote-containers  Let managers answer logs, exec, inspect, stats, top and cp for tasks on other nodes (on in new swarms)
+  --remote-containers  Let managers answer logs, exec, inspect, stats, top and cp for tasks on other nodes (on after swarm init)
   --volumes string  What a task does if the node of its volumes cannot run it, unless its service has the label skein.volumes (wait, follow)
 `;
 

@@ -47,7 +47,7 @@ export class Steering {
   }
 
   #choose(tasks: readonly SteeredTask[], node: ThisNode | undefined): readonly string[] {
-    // Tasks on nodes of dockerd or of earlier releases do not repeat the labels.
+    // Tasks on nodes of dockerd do not repeat the labels.
     const { prefer = '', isSticky = false } = tasks.find(({ balancing }) => balancing)?.balancing ?? {};
     const place = prefer === '' ? '' : (node?.property(prefer) ?? '');
     const near =

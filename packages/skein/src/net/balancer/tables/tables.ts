@@ -68,7 +68,6 @@ export function serviceOfChain(chain: string): ServiceKey | undefined {
   return /^(?:vip|port|scoped)-(.+)$/.exec(chain)?.[1]?.replaceAll('_', ':');
 }
 
-/** Earlier releases adopt the chains `port-…` and open their ports everywhere. They delete chains of this name. */
 export const isScopedChain = (chain: string): boolean => chain.startsWith('scoped-');
 
 /** @returns whether these are the objects of a table for virtual IPs, even if it has none now. */

@@ -22,7 +22,7 @@ export interface GuardedPort {
 /** Attempts to connect that a rule denied, or would deny if it were not only audited. Only one host counts each. */
 export interface VerdictCount {
   readonly networkId: string;
-  /** Load balancers, and endpoints on hosts of dockerd or of earlier releases, have the name ''. */
+  /** Load balancers, and endpoints on hosts of dockerd, have the name ''. */
   readonly client: Member;
   readonly server: Member;
   readonly protocol: Protocol;

@@ -18,7 +18,7 @@ export interface Peer {
   readonly vtep: string;
   /** Its host accepts tunnel packets of more than 64 KB, whose length fields are 0. */
   readonly takesLargeSegments?: true;
-  /** Load balancers have none, and hosts of dockerd and of earlier releases publish none. */
+  /** Load balancers have none, and hosts of dockerd publish none. */
   readonly member?: Member;
 }
 

@@ -35,21 +35,6 @@ const olderDefaults = findingKind(
   },
 );
 
-const ownRoutes = findingKind(
-  {
-    name: 'own-routes-exposed',
-    check: 'host',
-    reports: 'containers that reach the routes under `/skein` through `docker.sock`',
-  },
-  (hostname: string, names: readonly string[]) => ({
-    severity: 'warn',
-    subject: `${hostname}: docker.sock serves Skein's own routes to ${[...new Set(names)].join(', ')}`,
-    affects: "a proxy such as Portainer passes them on unchecked, so its users could get the swarm's secrets",
-    remedy: `run "skein defaults adopt". Or on ${hostname}, set "limit-docker-socket" to true in daemon.json and restart skeind, or to false to end this warning`,
-    about: { nodes: [hostname] },
-  }),
-);
-
 const noParser = findingKind(
   { name: 'apparmor-without-parser', check: 'host', reports: 'AppArmor without its parser (a note)' },
   (hostname: string) => ({
@@ -63,7 +48,7 @@ const noParser = findingKind(
 
 export function checkConfinement(view: View): Finding[] {
   return view.hosts.flatMap(({ node: { hostname }, confinement }) => {
-    const { exposed = [], withOwnRoutes = [], lacksAppArmorParser } = confinement ?? {};
+    const { exposed = [], lacksAppArmorParser } = confinement ?? {};
     const { open = [], outdated = [] } = Object.groupBy(
       exposed.filter(({ service }) => !view.isRemoved(service)),
       ({ lacks }) => (lacks.every((protection) => extraLayers.includes(protection)) ? 'outdated' : 'open'),
@@ -71,7 +56,6 @@ export function checkConfinement(view: View): Finding[] {
     return [
       ...open.map((container) => notConfined(hostname, container)),
       ...(outdated.length > 0 ? [olderDefaults(hostname, outdated)] : []),
-      ...(withOwnRoutes.length > 0 ? [ownRoutes(hostname, withOwnRoutes)] : []),
       ...(lacksAppArmorParser ? [noParser(hostname)] : []),
     ];
   });

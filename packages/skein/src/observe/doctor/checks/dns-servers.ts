@@ -71,15 +71,8 @@ const slow = findingKind(
 
 export const checkDnsServers = (view: View): Finding[] => view.hosts.flatMap(findingsOf);
 
-function findingsOf({ node: { hostname }, outsideNames, dnsServers, nameServerError }: HostFacts): Finding[] {
+function findingsOf({ node: { hostname }, dnsServers = [], nameServerError }: HostFacts): Finding[] {
   if (nameServerError !== undefined) return [ownSilent(hostname, nameServerError)];
-  // An earlier release has only the sums.
-  if (dnsServers === undefined) {
-    if (outsideNames.answered > 0 || outsideNames.failed < limits.queries) return [];
-    const seen = `${outsideNames.failed} queries of containers have failed in the last 5 min`;
-    const remedy = `on ${hostname}, test the servers in /etc/resolv.conf: dig @SERVER example.com`;
-    return [allFail(hostname, { seen, remedy })];
-  }
   const failing = dnsServers.filter(isFailing);
   if (failing.length > 0 && dnsServers.every(({ failuresInRow }) => failuresInRow > 0))
     return [allFail(hostname, explainFailures(hostname, dnsServers, failing))];

@@ -21,7 +21,7 @@ export const tcpPortsOf = ({ ports }: TrafficFacts): number[] =>
 export function vacantAddressOf(view: View, flow: TrafficFacts): string | undefined {
   const { client, server, addresses = [] } = flow;
   if (view.snapshot.cluster === undefined || view.service(server)?.replicas?.running === 0) return undefined;
-  // A task that has ended within the minute says nothing about later failures. Hosts of an earlier release list no addresses.
+  // A task that has ended within the minute says nothing about later failures.
   const [latest] = failedBetween(view.snapshot, client, server);
   const candidates = latest ? [latest.ends.address] : server === 'outside' ? [] : [server, ...addresses];
   return candidates.find((each) => isIP(each) !== 0 && ownerOf(view.snapshot, each) === undefined);

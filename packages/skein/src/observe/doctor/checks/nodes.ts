@@ -1,5 +1,6 @@
 /** Whether all nodes take part in the swarm. */
 import { cloneFile } from '../../../base/swarmkit/clone.ts';
+import { oldestRelease } from '../../../base/swarmkit/features.ts';
 import type { ClusterFacts, HostFacts } from '../facts.ts';
 import { type Explanation, findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
@@ -43,6 +44,21 @@ const nodeUnheard = findingKind(
   (view: View, node: Node, nodes: readonly Node[], host: HostFacts) => ({
     ...absenceOf(node, nodes),
     ...explainRunning(view, host),
+  }),
+);
+
+const nodeOutdated = findingKind(
+  {
+    name: 'node-outdated',
+    check: 'nodes',
+    reports: 'a node whose release is too old for the swarm',
+    explains: ['control', 'members', 'records', 'tunnel', 'mtu', 'services', 'traffic'],
+  },
+  (node: Node, nodes: readonly Node[]) => ({
+    ...absenceOf(node, nodes),
+    subject: `${nameOf(node)} runs Skein ${node.outdated}, and the swarm refuses it`,
+    because: `a swarm needs ${oldestRelease} or later on all nodes`,
+    remedy: `install the current Skein on ${nameOf(node)}`,
   }),
 );
 
@@ -159,6 +175,7 @@ function clonesOf(node: Node, nodes: readonly Node[]): Finding[] {
 
 function missingNode(view: View, node: Node, nodes: readonly Node[]): Finding[] {
   const { id, manager, ready, reachable, drained } = node;
+  if (node.outdated && !ready) return [nodeOutdated(node, nodes)];
   if (ready && reachable !== false) return [];
   const host = view.hosts.find((each) => each.node.id === id);
   // Its etcd has a finding of its own.

@@ -81,10 +81,7 @@ function delayOf(name: string, facts: ScheduleFacts): Finding | undefined {
 function delaysOf(name: string, isOverdue: boolean): Explanation {
   const tasks = `docker service ps ${name}`;
   const possible = isOverdue
-    ? [
-        { cause: 'the former run has not ended', test: `${tasks} shows a task that runs` },
-        { cause: 'the leader runs an earlier release', test: 'docker node ls shows its version', remedy: 'upgrade it' },
-      ]
+    ? [{ cause: 'the former run has not ended', test: `${tasks} shows a task that runs` }]
     : [
         { cause: 'the former run took too long', test: `${tasks} shows that it ended after that time` },
         { cause: 'the swarm had no leader', test: 'on a manager: journalctl -u skein shows an election at that time' },

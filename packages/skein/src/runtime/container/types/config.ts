@@ -190,6 +190,8 @@ export interface ContainerCreate {
   /** The image to run, if `config.Image` does not name it on this host. */
   imageId?: string | undefined;
   hostConfig: HostConfig;
+  /** The daemon's `log-rotation` does not apply. */
+  keepsWholeLog?: boolean | undefined;
   /** Path of the container's network namespace (an nsfs file); '' means the host's namespace. */
   networkNamespace: string;
   hosts: string;

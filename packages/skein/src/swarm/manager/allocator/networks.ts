@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { hasFeature, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { RpcError, rpcInvalid } from '../../../base/index.ts';
 import { proxyName, skeinLabels } from '../../../base/labels/index.ts';
 import {
   contains,
@@ -36,8 +36,6 @@ export const overlayDriver = 'overlay';
 export const predefinedLabel = 'com.docker.swarm.predefined';
 /** IPAM driver shown in API answers (libnetwork ipamapi.DefaultIPAM). */
 export const defaultIpamDriver = 'default';
-/** Option of a network that nodes encrypt with ESP (libnetwork drivers/overlay). */
-const encryptedOption = 'encrypted';
 /** Range of automatic VXLAN IDs (libnetwork ovmanager: vxlanIDStart, vxlanIDEnd). */
 const firstVxlanId = 4096;
 const lastVxlanId = 2 ** 24 - 1;
@@ -132,7 +130,7 @@ export function allocateNetwork(tx: ReadTransaction, network: Network, options: 
   network.driverState = create(DriverSchema, {
     name: overlayDriver,
     options: {
-      ...nodeOptions(tx, driver?.options),
+      ...driver?.options,
       ...commonMtu(tx, network, options),
       [vxlanIdsOption]: vxlanIds.join(','),
     },
@@ -140,25 +138,14 @@ export function allocateNetwork(tx: ReadTransaction, network: Network, options: 
 }
 
 /**
- * Without the option, each node would choose for itself, and drop the larger packets of the others. dockerd and earlier
- * versions of Skein read it too. A network that is in use keeps what it has.
+ * Without the option, each node would choose for itself, and drop the larger packets of the others. dockerd
+ * reads it too. A network that is in use keeps what it has.
  */
 function commonMtu(tx: ReadTransaction, network: Network, options: NetworkAllocationOptions): Record<string, string> {
   const mtu = network.driverState
     ? network.driverState.options[mtuOption]
     : String(Number(network.spec?.driverConfig?.options[mtuOption]) || underlayMtu(tx, options.firstHost));
   return mtu === undefined ? {} : { [mtuOption]: mtu };
-}
-
-/**
- * WireGuard encrypts all networks, and nodes of earlier releases would encrypt this one again with ESP. Other nodes keep the
- * option for the day when the swarm leaves WireGuard.
- */
-function nodeOptions(tx: ReadTransaction, given: Readonly<Record<string, string>> = {}): Record<string, string> {
-  const { [encryptedOption]: encrypted, ...others } = given;
-  const hasEarlierNode = () => tx.list('node').some((node) => !hasFeature(node, 'data-path-change'));
-  const isDone = encrypted === undefined || (tx.list('cluster').some(({ wireguard }) => wireguard) && hasEarlierNode());
-  return isDone ? others : { ...others, [encryptedOption]: encrypted };
 }
 
 /** @returns a network's allocated subnets. */

@@ -18,7 +18,6 @@ import {
 import { managerRole, sameToken } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
 import { runningChange } from '../data-path/index.ts';
-import { defaultsRelease } from '../defaults.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';
 import { callerKey } from '../server/peer.ts';
 import { nodeWithKey, wireguardOffer } from '../wireguard.ts';
@@ -120,7 +119,6 @@ export class CertificateService {
         certificate: { csr: request.csr, cn: nodeId, role, status: { state: IssuanceStatus_State.PENDING } },
         spec: { desiredRole: role, membership: NodeSpec_Membership.ACCEPTED, availability: request.availability },
         vxlanUdpPort: cluster.vxlanUdpPort,
-        defaultsRelease: defaultsRelease(transaction),
         ...(tunnel && { wireguardKey: tunnel.publicKey, wireguardAddr: tunnel.address }),
       });
       transaction.create('node', node);

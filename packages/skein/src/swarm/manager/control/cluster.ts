@@ -10,7 +10,6 @@ import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { defaultSubnetSize, withFurtherPools } from '../allocator/index.ts';
 import { nextRootCa, withoutAuthority } from '../ca/index.ts';
 import { beginChange, currentPath, runningChange } from '../data-path/index.ts';
-import { adoptDefaults, choose } from '../defaults.ts';
 import { clusterName } from '../predefined.ts';
 import type { Control } from '../types.ts';
 import { unlockKeyOf, updateUnlockKey, withKnownKey } from '../unlock-key.ts';
@@ -25,7 +24,6 @@ type ClusterControl =
   | 'updateCluster'
   | 'unlockKey'
   | 'answerForTasks'
-  | 'adoptDefaults'
   | 'confirmUnlockKey'
   | 'changeNetwork'
   | 'dataPathChange';
@@ -69,8 +67,8 @@ export function clusterControl({ store, dataPath }: ControlOptions): Pick<Contro
       const found = unlockKeyOf(store.view(theCluster));
       return found ? formatUnlockKey(found.key) : '';
     },
-    answerForTasks: (isOn) => store.update((tx) => choose(tx, 'remote-containers', isOn)),
-    adoptDefaults: (release) => adoptDefaults(store, release),
+    answerForTasks: (answersForTasks) =>
+      store.update((tx) => tx.update('cluster', { ...theCluster(tx), answersForTasks })),
     confirmUnlockKey: (shown) => {
       const cluster = withKnownKey(store.view(theCluster), parseUnlockKey(shown));
       if (cluster) store.update((tx) => tx.update('cluster', cluster));

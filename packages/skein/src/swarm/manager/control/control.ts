@@ -26,8 +26,7 @@ export function createControl(options: ControlOptions): Control {
     ...httpsControl(options),
     recorder: options.recorder,
     setWebhook: (address) => {
-      // Before the write, which a follower passes on: a leader of an earlier release does not know the request.
-      options.store.view((tx) => checkWebhook(tx, address));
+      checkWebhook(address);
       options.store.update((tx) => putWebhook(tx, address));
     },
     ...nodeControl(options),

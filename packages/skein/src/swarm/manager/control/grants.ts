@@ -1,4 +1,4 @@
-/** Keeps the roles of ssh keys in the cluster object, which earlier releases store unchanged. */
+/** Keeps the roles of ssh keys in the cluster object. */
 import { clone, equals } from '@bufbuild/protobuf';
 import { SkeinError } from '../../../base/index.ts';
 import { beyondGrant, stackLabel, withGivenVolumes, withGrantedEgress } from '../../../base/policy/index.ts';

@@ -1,5 +1,5 @@
 /** Checks the labels skein.https of a service, by themselves and against the other services. */
-import { hasFeature, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { RpcError, rpcInvalid } from '../../../base/index.ts';
 import {
   addressOf,
   invalidLabel,
@@ -113,13 +113,6 @@ export function checkHttps(tx: ReadTransaction, service: Service, before: Servic
       invalidLabel(https.key, 'the proxy cannot reach a task in the network "host": use an overlay network'),
     );
   checkSite(tx, service, before, now);
-  if (before && isBackend(before)) return;
-  const earlier = tx.list('node').find((node) => node.managerStatus && node.description && !hasFeature(node, 'https'));
-  if (earlier)
-    throw new RpcError(
-      'FailedPrecondition',
-      `manager ${earlier.description?.hostname} would ignore ${https.key} as the leader: upgrade all managers first`,
-    );
 }
 
 function checkSite(tx: ReadTransaction, service: Service, before: Service | undefined, now: number): void {

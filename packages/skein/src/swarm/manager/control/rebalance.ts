@@ -2,9 +2,8 @@
 import type { Rebalancing } from '../../../base/engine-api/index.ts';
 import { SkeinError } from '../../../base/index.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { hasDefault } from '../defaults.ts';
-import { displaceTasks, pausesService } from '../orchestrator/index.ts';
-import { isReplicated, planMoves, queueOf, rebalancingMessage, storeQueue } from '../rebalance/index.ts';
+import { pausesService } from '../orchestrator/index.ts';
+import { isReplicated, planMoves, queueOf, storeQueue } from '../rebalance/index.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import type { Control } from '../types.ts';
 import { nodeName } from '../volumes/claims.ts';
@@ -18,7 +17,7 @@ export function rebalanceControl({
   now = Date.now,
 }: ControlOptions): Pick<Control, 'rebalance' | 'rebalanceProgress'> {
   return {
-    rebalance: (references, isDryRun, oneAtATime = false) =>
+    rebalance: (references, isDryRun) =>
       store.update((tx) => {
         const left = queueOf(tx).moves.map(({ name }) => name);
         if (left.length > 0 && !isDryRun)
@@ -27,11 +26,10 @@ export function rebalanceControl({
             `another rebalancing still has to move ${left.join(', ')}: wait for its end`,
           );
         const named = [...new Set(references.map((reference) => find(tx, 'service', reference)))];
-        const IsQueued = oneAtATime || hasDefault(tx, 'planned-work');
-        const isSpared = (service: Service): boolean => IsQueued && named.length === 0 && isSingle(service);
+        const isSpared = (service: Service): boolean => named.length === 0 && isSingle(service);
         const services = named.length > 0 ? named : tx.list('service').filter(isReplicated);
         const simulation = new Simulation(tx, now());
-        const result: Rebalancing = { Tasks: [], Skipped: [], IsQueued };
+        const result: Rebalancing = { Tasks: [], Skipped: [], IsQueued: true };
         const queued: Task[] = [];
         // Spared services come last, so that no real move counts on theirs.
         for (const service of services.toSorted((a, b) => Number(isSpared(a)) - Number(isSpared(b)))) {
@@ -41,8 +39,7 @@ export function rebalanceControl({
           if (Reason || tasks.length === 0) continue;
           const Pauses = pausesService(tx, service);
           result.Tasks.push(...tasks.map((task) => ({ ...nameOfSlot(task), Node: nodeName(tx, task.nodeId), Pauses })));
-          if (IsQueued) queued.push(...tasks);
-          else if (!isDryRun) displaceTasks(tx, service, tasks, rebalancingMessage, now());
+          queued.push(...tasks);
         }
         const moves = queued.map((task) => ({
           taskId: task.id,

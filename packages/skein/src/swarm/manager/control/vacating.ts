@@ -1,11 +1,8 @@
 /** The requests of `skein cluster reboot`. */
-import { announcedDefaults } from '../../../base/swarmkit/features.ts';
-import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { callOffVacating, planVacating, vacate } from '../drain/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
 import type { VacateRequests } from '../types.ts';
-import { nodeName } from '../volumes/claims.ts';
 import { dataOf, followsVolumesDefault, policyOf, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
@@ -16,7 +13,7 @@ export function vacateControl({ store, now = Date.now }: ControlOptions): Vacate
       store.view((tx) => {
         const { id } = find(tx, 'node', reference);
         const plan = planVacating(tx, id, now());
-        return { ...plan, Obstacles: [...earlierManagers(tx), ...dataAtRisk(tx, id), ...plan.Obstacles] };
+        return { ...plan, Obstacles: [...dataAtRisk(tx, id), ...plan.Obstacles] };
       }),
     step: (reference) =>
       store.update((tx) => {
@@ -27,13 +24,6 @@ export function vacateControl({ store, now = Date.now }: ControlOptions): Vacate
     cancel: (reference) => store.update((tx) => callOffVacating(tx, find(tx, 'node', reference).id, now())),
   };
 }
-
-/** Any manager may come to lead during the reboots. */
-const earlierManagers = (tx: ReadTransaction): string[] =>
-  tx
-    .list('node')
-    .filter((node) => node.role === NodeRole.MANAGER && !announcedDefaults(node))
-    .map(({ id }) => `the manager ${nodeName(tx, id)} is older than Skein 0.5.0: run "skein cluster upgrade" first`);
 
 /** A task that does not wait for its host starts elsewhere without its data. Only the service's own label accepts that. */
 function dataAtRisk(tx: ReadTransaction, nodeId: string): string[] {

@@ -10,7 +10,6 @@ import {
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
-import { choose, hasDefault } from '../defaults.ts';
 import { checkVolumes } from '../deployment/check.ts';
 import { openSlots, placementWarnings } from '../deployment/forecast.ts';
 import { optionWarnings } from '../deployment/options.ts';
@@ -46,6 +45,7 @@ import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { checkRemoval } from '../volumes/removal.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
+import { theCluster } from './cluster.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 
@@ -79,12 +79,12 @@ export class VolumeControl implements VolumeRequests {
     return this.#store.view((tx) => ({
       Volumes: listCopies(tx, inventories),
       Warnings: [...silent].map(([nodeId, why]) => `cannot list the volumes of ${nodeName(tx, nodeId)}: ${why}`),
-      Default: hasDefault(tx, 'volumes') ? 'wait' : 'follow',
+      Default: theCluster(tx).waitsForVolumes ? 'wait' : 'follow',
     }));
   }
 
   setDefault(policy: api.ClusterVolumes['Default']): void {
-    this.#store.update((tx) => choose(tx, 'volumes', policy === 'wait'));
+    this.#store.update((tx) => tx.update('cluster', { ...theCluster(tx), waitsForVolumes: policy === 'wait' }));
   }
 
   async locate(volume: string, flag: string, signal: AbortSignal): Promise<string> {
@@ -312,8 +312,7 @@ export class VolumeControl implements VolumeRequests {
       for (const node of nodes) {
         const sizes = measure(node.id);
         const limit = withTimeout(signal, sizes === true || sizes.length > 0 ? measureTimeoutMs : listTimeoutMs);
-        if (!canBeAsked(node))
-          silent.set(node.id, hasFeature(node, 'volumes') ? 'it is down' : 'it runs dockerd or an earlier Skein');
+        if (!canBeAsked(node)) silent.set(node.id, hasFeature(node, 'volumes') ? 'it is down' : 'it runs dockerd');
         else
           await this.#nodes()
             .list(node.id, limit, sizes, { paths })

@@ -1,6 +1,6 @@
 /** Whether a swarm can move to another data path. */
 import { create } from '@bufbuild/protobuf';
-import { hasFeature, newObjectId, SkeinError } from '../../../base/index.ts';
+import { newObjectId, SkeinError } from '../../../base/index.ts';
 import {
   type Cluster,
   type DataPathChange,
@@ -73,7 +73,6 @@ function obstacleOf(node: Node): string | undefined {
   if (node.status?.state !== NodeStatus_State.READY)
     return `node ${name} is not ready, because it has not reported to this leader yet: try again in a minute`;
   if (!runsSkein(node)) return `node ${name} runs dockerd: run "skein migrate" there`;
-  if (!hasFeature(node, 'data-path-change')) return `node ${name} runs an earlier release of Skein: upgrade it`;
   return undefined;
 }
 

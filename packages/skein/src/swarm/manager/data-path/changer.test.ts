@@ -140,17 +140,12 @@ for (const phase of phases) {
 
 test('nodes that cannot take part are named with the remedy, and no pool is added', (t) => {
   const { cluster, stored } = swarmOf(t);
-  cluster.changeNode('n1', ({ description }) => {
-    const engine = description?.engine ?? assert.fail();
-    engine.plugins = engine.plugins.filter(({ name }) => name !== 'data-path-change');
-  });
   cluster.changeNode('n2', withoutFeatures);
   cluster.changeNode('n3', down);
   const before = stored();
   assert.throws(() => cluster.control.changeNetwork({ port: 7946, addressPools: ['192.168.0.0/16'] }), {
     message: [
-      'the data path cannot change: node host-n1 runs an earlier release of Skein: upgrade it',
-      'node host-n2 runs dockerd: run "skein migrate" there',
+      'the data path cannot change: node host-n2 runs dockerd: run "skein migrate" there',
       'node host-n3 is not ready: see "skein doctor". Only if it is gone for good: "docker node rm --force n3"',
       'the gossip uses UDP 7946: choose another port',
     ].join('\n'),
@@ -179,9 +174,13 @@ test('no network loses its encryption when the swarm leaves WireGuard', (t) => {
   swarm.begin({ wireguard: true });
   swarm.reach(Phase.DONE);
   encrypted('new');
-  swarm.cluster.addNode('earlier', withoutFeatures);
   const old = encrypted('old');
-  swarm.cluster.store.update((tx) => tx.delete('node', 'earlier'));
+  // As 0.4.0 has stored it.
+  swarm.cluster.store.update((tx) => {
+    const network = structuredClone(tx.get('network', old) ?? assert.fail());
+    delete network.driverState?.options.encrypted;
+    tx.update('network', network);
+  });
   assert.throws(() => swarm.begin({ wireguard: false }), /cannot change: network old would lose its encryption[^\n]*$/);
   swarm.cluster.store.update((tx) => tx.delete('network', old));
   swarm.begin({ wireguard: false });

@@ -76,7 +76,7 @@ export class Clones {
 
   #mayHaveSession({ id, description, status }: Node, { request, address, isConnected }: Arrival): boolean {
     const [known, given] = [description?.hostId ?? '', request.description?.hostId ?? ''];
-    // dockerd and earlier releases do not tell their host.
+    // dockerd does not tell its host.
     if (known === '' || known === given) return true;
     // The node was restored on other hardware.
     if (status?.state === NodeStatus_State.DOWN) return true;

@@ -484,3 +484,16 @@ test('sessions do not watch the store themselves, so a commit costs the same wit
   assert.equal((await assignments.next()).value?.type, AssignmentsMessage_Type.COMPLETE);
   assert.equal(mock.callCount(), 0);
 });
+
+test('a node of a release before 0.5.0 gets no session, unlike a dockerd', async (t) => {
+  const { openSession, node } = await setUp(t);
+  const describe = (engineVersion: string, plugins = [featurePlugin('growing-networks')]) =>
+    create(NodeDescriptionSchema, { hostname: 'old', engine: { engineVersion, plugins } });
+  for (const version of ['0.1.0', '0.3.0-dev+e557f58', '0.4.0+13c20e8']) {
+    await assert.rejects(openSession('', describe(version)), /old runs Skein .* needs 0\.5\.0 or later: install/);
+    assert.equal(node()?.description?.engine?.engineVersion, version);
+    assert.notEqual(node()?.status?.state, NodeStatus_State.READY);
+  }
+  for (const description of [describe('0.5.0+a797a0f'), describe('0.10.0'), describe('0.1.0', [])])
+    assert.ok((await openSession('', description)).sessionId);
+});

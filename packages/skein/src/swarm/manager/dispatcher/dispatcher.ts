@@ -2,6 +2,7 @@ import { create, equals } from '@bufbuild/protobuf';
 import { type Duration, durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
 import type { ContextValues, HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type Clock, delay, type Logger, RpcError, Wakeup } from '../../../base/index.ts';
+import { releaseProblem } from '../../../base/swarmkit/features.ts';
 import {
   type AssignmentChange,
   type AssignmentsMessage,
@@ -243,6 +244,7 @@ export class Dispatcher {
     const { nodeId, address: caller, isForwarded } = callerOf(context.values);
     const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
     if (node === undefined) throw new RpcError('Unknown', 'node not found');
+    this.#refuseOutdated(nodeId, request);
     const isConnected = [...this.#sessionStreams.of(nodeId)].some((stream) => !this.#standIns.has(stream));
     this.#clones.admit(node, { request, address: caller, isConnected });
     // The manager's own node connects over loopback, so it gets the manager's address.
@@ -276,6 +278,14 @@ export class Dispatcher {
     } finally {
       unwatch();
     }
+  }
+
+  /** The node's object gets its description all the same, so that users and other managers see its release. */
+  #refuseOutdated(nodeId: string, request: SessionRequest): void {
+    const problem = releaseProblem(request);
+    if (problem === undefined) return;
+    this.#statuses.refused(nodeId, problem, request.description);
+    throw new RpcError('FailedPrecondition', problem);
   }
 
   async *#assignments(

@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../base/index.ts';
-import { defaultsPlugin } from '../../../base/swarmkit/features.ts';
 import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeDescriptionSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { TestClock } from '../../../base/time/testing-clock.ts';
 import { openStore } from '../../store/index.ts';
 import { NodeStatuses } from './node-status.ts';
@@ -102,18 +101,4 @@ test('an overloaded leader gives an expected node up when none has returned for 
   assert.equal(state(), NodeStatus_State.UNKNOWN);
   await clock.advanceAsync(1_000);
   assert.equal(state(), NodeStatus_State.DOWN);
-});
-
-test("a host that joins with an earlier release does not take the swarm's defaults", (t) => {
-  using store = openStore({ path: ':memory:', logger: silentLogger() });
-  const statuses = new NodeStatuses(store, new TestClock(0), silentLogger());
-  t.after(() => statuses.close());
-  for (const [id, plugins] of Object.entries({ old: [], new: [defaultsPlugin('0.5.0')] })) {
-    store.update((tx) => tx.create('node', create(NodeSchema, { id, defaultsRelease: '0.4.0' })));
-    statuses.ready(id, '192.0.2.1', create(NodeDescriptionSchema, { engine: { plugins } }));
-  }
-  assert.deepEqual(
-    store.view((tx) => ['old', 'new'].map((id) => tx.get('node', id)?.defaultsRelease)),
-    ['', '0.4.0'],
-  );
 });

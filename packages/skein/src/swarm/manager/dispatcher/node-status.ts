@@ -1,6 +1,5 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { type Clock, errorText, type Logger, RepeatedMessages, retryMs, type Timer } from '../../../base/index.ts';
-import { announcedDefaults } from '../../../base/swarmkit/features.ts';
 import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
@@ -100,6 +99,12 @@ export class NodeStatuses {
     this.#set(nodeId, status, description);
   }
 
+  /** The node gets no session. It keeps its tasks until its grace period ends. */
+  refused(nodeId: string, problem: string, description: NodeDescription | undefined): void {
+    this.#repeats.warn(problem, { node: nodeId, problem }, 'refused a node');
+    this.#set(nodeId, {}, description);
+  }
+
   /**
    * The node does not answer and becomes DOWN. The orchestrator replaces its tasks, and they are orphaned after a day.
    */
@@ -179,8 +184,6 @@ export class NodeStatuses {
       if (node === undefined) return;
       const next = { ...node, status: { ...(node.status ?? create(NodeStatusSchema)), ...status } };
       if (description !== undefined) next.description = description;
-      // A host that joins with an earlier release takes no defaults. Its upgrade would otherwise change them.
-      if (description && !node.description && announcedDefaults(next) === undefined) next.defaultsRelease = '';
       if (!sameStatus(node, next)) transaction.update('node', next);
     });
   }

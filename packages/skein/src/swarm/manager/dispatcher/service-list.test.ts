@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { ClusterSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpecSchema, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   ContainerStatusSchema,
@@ -17,14 +17,7 @@ import { messages } from './constants.ts';
 import { EndedTasks } from './ended-tasks.ts';
 import { changeOf, ServiceListFeed } from './service-list.ts';
 
-function adopt({ store }: TestCluster, defaultsRelease: string): void {
-  store.update((tx) => {
-    tx.update('cluster', { ...clone(ClusterSchema, tx.list('cluster')[0] ?? assert.fail()), defaultsRelease });
-  });
-}
-
 function scene(cluster: TestCluster, change?: (spec: ServiceSpec) => void) {
-  adopt(cluster, '0.5.0');
   const ended = new EndedTasks(cluster.store, cluster.clock);
   const feed = new ServiceListFeed(cluster.store, ended);
   cluster.store.watch((events) => void feed.notice(events));
@@ -88,11 +81,9 @@ test('without a node or without replicas, a service is listed and expects no tas
   assert.deepEqual({ services, removedIds }, { services: [], removedIds: [id] });
 });
 
-test('an upgraded swarm lists only the services with the label', async () => {
+test('the label changes the time', async () => {
   await using cluster = new TestCluster();
   const { id, listed } = scene(cluster);
-  adopt(cluster, '0.4.0');
-  assert.equal(listed(), undefined);
   cluster.update(id, label('skein.wait', '1m30s'));
   assert.equal(listed()?.waitMs, 90_000);
 });

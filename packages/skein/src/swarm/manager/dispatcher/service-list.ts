@@ -13,7 +13,6 @@ import { type PortConfig, PortConfig_Protocol, PortConfig_PublishMode } from '..
 import { readScopes } from '../../spec/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { attachmentConfigs } from '../allocator/services.ts';
-import { hasDefault } from '../defaults.ts';
 import { expectsTask } from '../expected-task.ts';
 import { labelsOf, nameOf } from '../policy.ts';
 import { aliasesOn } from '../service-names.ts';
@@ -76,15 +75,12 @@ export function changeOf({ services, endedTasks }: ServiceList, sent?: ServiceLi
 function concernedBy(tx: ReadTransaction, { table, object, previous }: StoreEvent): string[] {
   if (table === 'service') return [object.id];
   if (table === 'task') return [(object as Task).serviceId];
-  if (table === 'cluster') return tx.list('service').map(({ id }) => id);
   if (table !== 'node' || (object as Node).status?.state === (previous as Node | undefined)?.status?.state) return [];
   return tx.tasksByNode(object.id).map(({ serviceId }) => serviceId);
 }
 
-/** @returns undefined for a service that behaves as with Docker. */
-function listed(tx: ReadTransaction, service: Service): ListedService | undefined {
+function listed(tx: ReadTransaction, service: Service): ListedService {
   const wanted = parseWait(labelsOf(service)[skeinLabels.wait.key] ?? '');
-  if (!wanted && !hasDefault(tx, 'wait') && !service.spec?.task?.https) return undefined;
   const waitMs = isJob(service) ? 0 : (wanted ?? defaultWaitMs);
   const virtualIps = Map.groupBy(service.endpoint?.virtualIps ?? [], ({ networkId }) => networkId);
   const networks = [...virtualIps].map(([id, own]) => {

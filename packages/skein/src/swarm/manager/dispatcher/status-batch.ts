@@ -65,10 +65,9 @@ export class StatusBatch {
         written.push(taskId);
         const task = transaction.get('task', taskId);
         const status = clone(TaskStatusSchema, reported);
-        // Docker's clients show no message. Programs that take any error for a failure keep the defaults of their release.
+        // Docker's clients show no message.
         const wait = status.state < TaskState.RUNNING ? stepWaitIn(status.message) : undefined;
-        const isShown =
-          wait !== undefined && isImageFirst(transaction, transaction.get('service', task?.serviceId ?? ''));
+        const isShown = wait !== undefined && isImageFirst(transaction.get('service', task?.serviceId ?? ''));
         status.err ||= remarkOf(task?.status, reported) || (isShown ? wait : '');
         if (task === undefined || !isNews(task.status, status)) continue;
         transaction.update('task', {

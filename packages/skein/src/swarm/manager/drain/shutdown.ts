@@ -1,12 +1,11 @@
 /** The leader's side of a host's announced shutdown. */
 import type { Shutdown } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Store } from '../../store/index.ts';
-import { hasDefault } from '../defaults.ts';
 import { callOffVacating, hasLapsed, vacate } from './vacate.ts';
 
 /** Call it for each heartbeat. @returns the names of the tasks for which the host should wait. */
 export function followShutdown(store: Store, nodeId: string, shutdown: Shutdown | undefined, now: number): string[] {
-  if (shutdown && store.view((tx) => hasDefault(tx, 'planned-work'))) {
+  if (shutdown) {
     const { Moving } = store.update((tx) => vacate(tx, nodeId, shutdown.isUrgent ? 'now' : 'soon', now));
     return Moving.map(({ Name }) => Name);
   }

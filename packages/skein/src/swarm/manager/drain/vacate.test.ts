@@ -31,11 +31,8 @@ const restarting =
   };
 
 /** All tasks begin on n1. */
-function swarmWith(specs: ServiceSpec[], { release = '0.5.0', others = ['n2', 'n3'] } = {}) {
+function swarmWith(specs: ServiceSpec[], { others = ['n2', 'n3'] } = {}) {
   const cluster = new TestCluster();
-  cluster.store.update((tx) => {
-    for (const stored of tx.list('cluster')) tx.update('cluster', { ...stored, defaultsRelease: release });
-  });
   const ids = specs.map((spec) => cluster.control.createService(spec).id);
   cluster.run(1_000);
   for (const id of others) cluster.addNode(id);
@@ -126,13 +123,11 @@ test('tasks stay that have data, no other node or no successor, and so do global
   );
 });
 
-test('the only node does not wait, and a swarm with earlier defaults ignores the announcement', async () => {
-  for (const options of [{ others: [] }, { release: '0.4.0' }]) {
-    await using cluster = swarmWith([serviceSpec('web')], options);
-    assert.deepEqual(cluster.announce(true), []);
-    cluster.run(2_000);
-    assert.deepEqual([cluster.where(cluster.ids[0]), cluster.tasks().length], [['n1'], 1]);
-  }
+test('the only node does not wait', async () => {
+  await using cluster = swarmWith([serviceSpec('web')], { others: [] });
+  assert.deepEqual(cluster.announce(true), []);
+  cluster.run(2_000);
+  assert.deepEqual([cluster.where(cluster.ids[0]), cluster.tasks().length], [['n1'], 1]);
 });
 
 test("a host that cannot wait for an update's delay gets its remaining tasks replaced at once", async () => {
@@ -192,7 +187,7 @@ test('a node takes no tasks after the announcement, until that lapses', async ()
 
 test('a planned reboot reports a successor that fails, and calling it off leaves the old task alone', async () => {
   const spec = serviceSpec('web', { change: updating({ order: Order.START_FIRST }) });
-  await using cluster = swarmWith([spec], { release: '0.4.0' });
+  await using cluster = swarmWith([spec]);
   const [web = ''] = cluster.ids;
   cluster.behaviour = () => TaskState.FAILED;
   cluster.control.vacating.step('n1');
@@ -209,6 +204,7 @@ test('a planned reboot reports a successor that fails, and calling it off leaves
 
 test('a planned reboot refuses to send a task to an empty volume, unless its label allows that', async () => {
   await using cluster = swarmWith([withVolumes('db', ['a']), withVolumes('cache', ['b'], { policy: 'follow' })]);
+  cluster.control.volumes.setDefault('follow');
   const obstacles = cluster.control.vacating.plan('n1').Obstacles.filter((text) => text.includes('empty volumes'));
   assert.deepEqual(
     obstacles.map((text) => text.split(' ')[0]),

@@ -26,7 +26,7 @@ test('a new manager needs the etcd of the oldest manager, or the next one', () =
   ];
   for (const [version, managers, needed] of cases) {
     const nodes = [...managers.map((each) => node(each)), node('3.3', NodeRole.WORKER)];
-    const metadata = new Headers({ 'skein-host': 'new', 'skein-etcd': 'yes', 'skein-etcd-version': version });
+    const metadata = new Headers({ 'skein-host': 'new', 'skein-etcd': 'yes', 'skein-etcd-release': version });
     const message = `new has etcd ${version}, which cannot join managers with etcd ${needed}: install etcd ${needed} there, or keep it a worker`;
     for (const check of [
       () => checkJoinMetadata(metadata, nodes),
@@ -61,9 +61,8 @@ test('etcd 3.6 shares no swarm with a release of 3.5 that stores voters as learn
 });
 
 test('a host tells the version of its etcd', () => {
-  const { 'skein-etcd-version': version, 'skein-etcd-release': release } = joinMetadata();
+  const { 'skein-etcd-release': release } = joinMetadata();
   assert.ok(execFileSync('etcd', ['--version'], { encoding: 'utf8' }).startsWith(`etcd Version: ${release}\n`));
-  assert.equal(version, release?.split('.', 2).join('.'));
   const names = managerPlugins().map(({ name }) => name);
-  assert.deepEqual(names.slice(-2), [`etcd-${release}`, `etcd-${version}`]);
+  assert.equal(names.at(-1), `etcd-${release}`);
 });

@@ -3,32 +3,24 @@ import { hostname } from 'node:os';
 import { featurePlugin, hasFeature, RpcError, SkeinError } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
-import {
-  etcdRelease,
-  etcdVersion,
-  findEtcd,
-  type ReplicationMember,
-  releaseBefore36,
-} from '../../replication/index.ts';
+import { etcdRelease, findEtcd, type ReplicationMember, releaseBefore36 } from '../../replication/index.ts';
 
-/** Skein's nodes list these among their engine plugins. The second one says that etcd is installed, and two more name its version. */
+/** Skein's nodes list these among their engine plugins. The second one says that etcd is installed, and a third names its version. */
 const managerPlugin = featurePlugin('manager');
 const etcdPlugin = featurePlugin('etcd');
-/** Earlier releases know only the name without the patch version. */
 const versionPlugin = /^etcd-(\d+\.\d+(?:\.\d+)?)$/;
 /** Metadata with which a Skein host requests its first certificate. */
 const joining = {
   host: 'skein-host',
   etcd: 'skein-etcd',
-  version: 'skein-etcd-version',
   release: 'skein-etcd-release',
 } as const;
 
 /** @returns the engine plugins that say whether this host can be a manager. */
 export function managerPlugins(): { readonly type: string; readonly name: string }[] {
   if (findEtcd() === undefined) return [managerPlugin];
-  const versions = [etcdRelease(), etcdVersion()].flatMap((version) => version ?? []);
-  return [managerPlugin, etcdPlugin, ...versions.map((version) => ({ ...etcdPlugin, name: `etcd-${version}` }))];
+  const release = etcdRelease();
+  return [managerPlugin, etcdPlugin, ...(release ? [{ ...etcdPlugin, name: `etcd-${release}` }] : [])];
 }
 
 /** @returns the metadata that says whether this host can join as a manager. */
@@ -36,7 +28,6 @@ export function joinMetadata(): Record<string, string> {
   return {
     [joining.host]: hostname(),
     [joining.etcd]: findEtcd() === undefined ? 'no' : 'yes',
-    [joining.version]: etcdVersion() ?? '',
     [joining.release]: etcdRelease() ?? '',
   };
 }
@@ -46,12 +37,12 @@ export function checkJoinMetadata(metadata: Headers, nodes: readonly Node[]): vo
   const host = metadata.get(joining.host);
   if (host === null) throw dockerdAsManager();
   if (metadata.get(joining.etcd) !== 'yes') throw noEtcd(host);
-  checkEtcdVersion(host, metadata.get(joining.release) ?? metadata.get(joining.version) ?? '', nodes);
+  checkEtcdVersion(host, metadata.get(joining.release) ?? '', nodes);
 }
 
 /**
- * etcd runs at the version of its oldest member. A new member may have that version or the next one. Nodes of earlier
- * releases do not tell theirs, and then etcd itself decides.
+ * etcd runs at the version of its oldest member. A new member may have that version or the next one.
+ * If a version is unknown, etcd itself decides.
  * @throws SkeinError FailedPrecondition
  */
 function checkEtcdVersion(host: string, version: string, nodes: readonly Node[]): void {

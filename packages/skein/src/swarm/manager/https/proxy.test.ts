@@ -13,7 +13,6 @@ import {
 } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   ConfigReferenceSchema,
-  ManagerStatusSchema,
   PlacementSchema,
   SecretReferenceSchema,
   TaskState,
@@ -173,11 +172,6 @@ test('mistakes are refused with both parties named, and change nothing', async (
   const network = cluster.control.findNetwork('skein-https').id;
   assert.throws(() => cluster.control.relabelNetwork(network, {}, ['skein.policy.from']), /cannot change/);
   assert.throws(() => cluster.control.removeNetwork(network), /is in use/);
-  cluster.addNode('old', (node) => [
-    withoutFeatures(node),
-    Object.assign(node, { managerStatus: create(ManagerStatusSchema) }),
-  ]);
-  assert.throws(() => deploy(cluster, 'b', own), /manager host-old would ignore skein.https/);
   assert.deepEqual(names(cluster, 'service').sort(), ['a', 'skein-https']);
 });
 

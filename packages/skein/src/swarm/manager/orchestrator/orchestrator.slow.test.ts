@@ -374,6 +374,11 @@ test('a service settles at its replicas, all with its last spec (random historie
         for (const node of ['n0', 'n1', 'n2'])
           cluster.addNode(node, ({ spec }) => spec && Object.assign(spec, { availability: 0 }));
         cluster.run(90_000);
+        // No node could run the update, so its command has failed. The user runs it again.
+        if (cluster.service(id).updateStatus?.isRefused) {
+          cluster.update(id, () => {});
+          cluster.run(90_000);
+        }
         const expected = global ? [0, 0, 0] : Array.from({ length: replicas }, (_, index) => index + 1);
         const found = slots(cluster.running(id));
         if (global) assert.deepEqual(perNode(cluster.running(id)), { n0: 1, n1: 1, n2: 1 });

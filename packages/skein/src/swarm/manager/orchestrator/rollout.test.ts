@@ -109,7 +109,7 @@ for (const fails of [false, true])
     const isHeld = (task: Task) => image(task) === 'two' && task.slot === 4n;
     cluster.behaviour = (task) => (isHeld(task) ? undefined : TaskState.RUNNING);
     cluster.update(id, (spec) => setImage(spec, 'two'));
-    cluster.run(100);
+    cluster.run(300);
     cluster.report(crashed.id, TaskState.FAILED);
     cluster.run(20_000);
     assert.deepEqual(images(cluster, id), { one: 2, two: 1 });

@@ -149,7 +149,7 @@ export class Rollouts {
       }
     }
     const parallelism = config.parallelism === 0n ? Number.POSITIVE_INFINITY : Number(config.parallelism);
-    if (isImageFirst(tx, service)) adoptRestarts(slots, outdated, progress);
+    if (isImageFirst(service)) adoptRestarts(slots, outdated, progress);
     const restarting = countRestarting(slots, outdated, progress);
     // Docker's client takes a global service for converged when all its new tasks run. It would not wait for a later pull.
     const ahead = isGlobal(service)

@@ -7,14 +7,8 @@ import { isWanted } from '../tasks.ts';
 import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 
 /** All tasks run on n1, and n2 is empty. */
-function lopsided(
-  replicas: Record<string, number>,
-  { release = '0.5.0', order = UpdateConfig_UpdateOrder.STOP_FIRST } = {},
-) {
+function lopsided(replicas: Record<string, number>, { order = UpdateConfig_UpdateOrder.STOP_FIRST } = {}) {
   const cluster = new TestCluster();
-  cluster.store.update((tx) => {
-    for (const stored of tx.list('cluster')) tx.update('cluster', { ...stored, defaultsRelease: release });
-  });
   // Parallelism 0 would replace all tasks of a service at once.
   const update = create(UpdateConfigSchema, { parallelism: 0n, order });
   for (const [name, count] of Object.entries(replicas))
@@ -51,13 +45,6 @@ test('single replicas move only if they are named, and the dry run says that the
   cluster.control.rebalance(['a'], false);
   cluster.run(10_000, 500);
   assert.equal(cluster.moved(), 1);
-});
-
-test('a swarm with earlier defaults moves single replicas, and all at once', async () => {
-  await using cluster = lopsided({ a: 1, b: 1, c: 1, d: 1 }, { release: '0.4.0' });
-  assert.equal(cluster.control.rebalance([], false).IsQueued, false);
-  cluster.run(1_000);
-  assert.equal(cluster.moved(), 2);
 });
 
 test('the first move that fails ends the rebalancing, and the next one can begin', async () => {

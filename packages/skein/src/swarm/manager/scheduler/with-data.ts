@@ -9,7 +9,7 @@ import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts'
 import { donorOf } from '../volumes/adoption.ts';
 import { Undecided } from '../volumes/cases.ts';
 import { claimsIn, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../volumes/claims.ts';
-import { asksToFollow, dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
+import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { disagreementOf } from '../volumes/disagreement.ts';
 import { doubtOf } from '../volumes/doubts.ts';
 import { expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
@@ -176,7 +176,7 @@ export class DataPlacement {
     const written = dataOf(tx, slot).flatMap(({ volume, role }) => (role === Role.WRITER ? volume : []));
     const own = firm.filter(({ volume }) => written.includes(volume));
     // The task waits if the node of each volume could run it. Otherwise it fails over.
-    const needsAll = (): boolean => asksToFollow(slot.service) && own.every((home) => 'load' in among([home]));
+    const needsAll = (): boolean => own.every((home) => 'load' in among([home]));
     const conflict = conflictOf(tx, slot, follows ? own : firm);
     if (conflict && (!follows || needsAll())) return { reason: conflict };
     for (const homes of follows ? [all, firm, firm.slice(0, 1)] : [all, firm]) {

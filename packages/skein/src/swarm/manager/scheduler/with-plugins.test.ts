@@ -178,6 +178,7 @@ test('a task that waits for a plugin leaves its node once that reports the fault
 test('a volume of local scope keeps its task on its node', async () => {
   await using cluster = clusterWith('local');
   const id = cluster.start(service('db'));
+  cluster.update(id, label('skein.image-first', 'false'));
   cluster.update(id, constrain(`node.id==${other(cluster.holders(id)[0])}`));
   cluster.settle();
   assert.match(cluster.errors(id), /^volume data is on host-n\d, which cannot run the task/);

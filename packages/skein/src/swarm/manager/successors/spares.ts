@@ -54,7 +54,7 @@ export class Spares implements LoopTask {
     if (earlyMs > 0) return clock.date() + earlyMs;
     this.#ranAt = clock.elapsed();
     store.view((tx) => {
-      const singles = new Set(tx.list('service').filter((service) => isSingle(tx, service)));
+      const singles = new Set(tx.list('service').filter((service) => isSingle(service)));
       for (const [id, { kept }] of this.#spares) {
         const service = tx.get('service', id);
         if (service && singles.has(service)) continue;
@@ -73,7 +73,7 @@ export class Spares implements LoopTask {
 
   /** @returns the node that should have the task's spare image. A new leader names the same one as the last. */
   nodeOf(tx: ReadTransaction, service: Service, task: Task): string | undefined {
-    if (!isSingle(tx, service) || !everFailsOver(tx, service, task)) return undefined;
+    if (!isSingle(service) || !everFailsOver(tx, service, task)) return undefined;
     const kept = this.#spares.get(service.id)?.kept?.nodeId;
     return kept !== undefined && kept !== task.nodeId ? kept : this.#choose(tx, templateOf(service, task), task);
   }
@@ -116,8 +116,8 @@ export class Spares implements LoopTask {
   }
 }
 
-const isSingle = (tx: ReadTransaction, service: Service): boolean =>
-  service.spec?.mode.case === 'replicated' && service.spec.mode.value.replicas === 1n && isImageFirst(tx, service);
+const isSingle = (service: Service): boolean =>
+  service.spec?.mode.case === 'replicated' && service.spec.mode.value.replicas === 1n && isImageFirst(service);
 
 const isCandidate = (node: Node): boolean =>
   node.status?.state !== NodeStatus_State.DOWN &&

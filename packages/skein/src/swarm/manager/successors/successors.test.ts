@@ -20,7 +20,7 @@ import {
   UnfitnessSchema,
   UpdateConfigSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { adoptDefaultsOf, serviceSpec, setImage, TestCluster, withoutFeatures } from '../testing/cluster.ts';
+import { serviceSpec, setImage, TestCluster, withoutFeatures } from '../testing/cluster.ts';
 import { MovingCluster } from '../testing/moving-cluster.ts';
 import { type Change, constrain, containerOf, label, taskOf, withVolumes } from '../testing/volume-specs.ts';
 
@@ -28,9 +28,8 @@ const ready = { state: Fetch.READY, text: '' };
 const pulling = { state: Fetch.FETCHING, text: 'pulling web:2: 1MB of 300MB' };
 const missing = { state: Fetch.FAILED, text: 'No such image' };
 
-function scene(options: Parameters<typeof serviceSpec>[1] = {}, release = '0.5.0') {
+function scene(options: Parameters<typeof serviceSpec>[1] = {}) {
   const cluster = new TestCluster();
-  adoptDefaultsOf(cluster, release);
   for (const id of ['n2', 'n3']) cluster.addNode(id);
   const { id } = cluster.control.createService(serviceSpec('web', { image: 'web:1', ...options }));
   cluster.run(3_000);
@@ -324,19 +323,15 @@ for (const [name, change] of Object.entries({ port: hostPort, reservation: reser
       assert.deepEqual(s.images(), Array(replicas).fill('web:2'));
     });
 
-for (const [name, release, change] of [
-  ['the defaults of 0.4.0', '0.4.0', undefined],
-  ['skein.image-first=false', '0.5.0', label('skein.image-first', 'false')],
-] as const)
-  test(`with ${name}, a task stops first, and no node is told to fetch`, async () => {
-    await using s = scene(change && { change }, release);
-    const old = s.task().id;
-    s.cluster.fetches = () => assert.fail('an order');
-    s.deploy('web:2');
-    s.cluster.run(100);
-    assert.equal(s.cluster.tasks(s.id).find(({ id }) => id === old)?.desiredState, TaskState.SHUTDOWN);
-    s.cluster.run(5_000);
-  });
+test('with skein.image-first=false, a task stops first, and no node is told to fetch', async () => {
+  await using s = scene({ change: label('skein.image-first', 'false') });
+  const old = s.task().id;
+  s.cluster.fetches = () => assert.fail('an order');
+  s.deploy('web:2');
+  s.cluster.run(100);
+  assert.equal(s.cluster.tasks(s.id).find(({ id }) => id === old)?.desiredState, TaskState.SHUTDOWN);
+  s.cluster.run(5_000);
+});
 
 const limitMemory: Change = ({ task }) =>
   Object.assign(task ?? {}, { resources: create(ResourceRequirementsSchema, { limits: { memoryBytes: 1n << 27n } }) });
@@ -446,7 +441,6 @@ for (const [name, change] of Object.entries<Change>({
 
 async function withDatabase() {
   const cluster = await MovingCluster.with(withVolumes('db', ['data'], { policy: 'wait' }));
-  adoptDefaultsOf(cluster, '0.5.0');
   return { cluster, db: cluster.running()[0] ?? assert.fail() };
 }
 

@@ -133,7 +133,7 @@ export class Successors {
       task.nodeId !== '' &&
       (tx.get('node', task.nodeId)?.status?.state ?? NodeStatus_State.DOWN) === NodeStatus_State.DOWN;
     const matters = isServing(task) || (isWanted(task) && this.isUpdateWaiting(service, task));
-    return matters && !isLost && !isJob(service) && isImageFirst(tx, service);
+    return matters && !isLost && !isJob(service) && isImageFirst(service);
   }
 
   #planOf({ specVersion }: Service, old: Task): Plan {

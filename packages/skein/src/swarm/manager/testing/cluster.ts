@@ -20,7 +20,6 @@ import type { NodeVolumes } from '../../rpc/index.ts';
 import { openStore, type Store } from '../../store/index.ts';
 import { type LocalRoute, Quarantine } from '../allocator/index.ts';
 import { createControl } from '../control/index.ts';
-import { clusterDefaults } from '../defaults.ts';
 import { ImageOrders } from '../image-orders.ts';
 import { startManagerLoops } from '../loops.ts';
 import { createClusterObjects } from '../predefined.ts';
@@ -179,13 +178,17 @@ export class TestCluster implements AsyncDisposable {
     this.clock.advance(0);
   }
 
-  /** Reports for the agents of all nodes that are up. */
-  #act(): void {
+  protected answerOrders(): void {
     for (const { id: nodeId, status } of this.store.view((tx) => tx.list('node'))) {
       const reportOf = ({ id, container }: ImageOrder) =>
         create(ImageReportSchema, { id, ...this.fetches(container?.image ?? '', nodeId) });
       if (status?.state === NodeStatus_State.READY) this.orders.take(nodeId, this.orders.of(nodeId).map(reportOf));
     }
+  }
+
+  /** Reports for the agents of all nodes that are up. */
+  #act(): void {
+    this.answerOrders();
     for (const task of this.tasks()) {
       const node = this.store.view((tx) => tx.get('node', task.nodeId));
       if (node?.status?.state !== NodeStatus_State.READY || !isAlive(task) || stateOf(task) < TaskState.ASSIGNED)
@@ -299,10 +302,4 @@ export function addressesOf(task: Task): Record<string, string> {
 export function withoutFeatures({ description }: Node): void {
   if (description?.engine)
     description.engine.plugins = description.engine.plugins.filter(({ type }) => type !== 'Skein');
-}
-
-export function adoptDefaultsOf({ store }: TestCluster, release: string): void {
-  store.update((tx) => {
-    for (const cluster of tx.list('cluster')) tx.update('cluster', { ...cluster, ...clusterDefaults(release) });
-  });
 }

@@ -14,7 +14,6 @@ export const restartTicks = 20;
 export class Swarm extends World {
   static async with(options: Options = {}): Promise<Swarm> {
     const swarm = new Swarm((count) => count - 1);
-    swarm.volumes.setDefault('wait');
     await swarm.restartLoops();
     await swarm.deploy(withVolumes('db', ['data'], options));
     return swarm;

@@ -48,7 +48,6 @@ export class DeployingSwarm extends TestCluster {
     const swarm = new DeployingSwarm();
     for (const id of nodeIds) swarm.addNode(id);
     swarm.behaviour = (task) => swarm.#start(task);
-    swarm.volumes.setDefault('wait');
     await swarm.restartLoops();
     return swarm;
   }

@@ -85,6 +85,8 @@ export class History implements AsyncDisposable {
   /** `settled` is called each time the cluster has settled. */
   constructor(settled: (cluster: TestCluster) => void) {
     this.#settled = () => settled(this.cluster);
+    // The invariants are those of Docker's placement. The volume model has the rules of `wait`.
+    this.cluster.control.volumes.setDefault('follow');
     this.cluster.behaviour = (task) => (this.#broken.has(task.serviceId) ? TaskState.FAILED : runOrEnd(task));
     this.cluster.stops = (task) => !this.#hanging.has(task.id);
     for (const id of nodes()) this.#bringUp(id);

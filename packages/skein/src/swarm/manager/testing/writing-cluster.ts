@@ -17,7 +17,7 @@ import { isAlive, isWanted, stateOf } from '../tasks.ts';
 import { claimsIn, Kind } from '../volumes/claims.ts';
 import { serviceName } from '../volumes/data.ts';
 import { orderWarning, undeclaredWriters, writerWarning } from '../writers/warnings.ts';
-import { adoptDefaultsOf, TestCluster } from './cluster.ts';
+import { TestCluster } from './cluster.ts';
 import { type Change, type Options, withVolumes } from './volume-specs.ts';
 
 export interface Form {
@@ -55,7 +55,7 @@ export type File = Readonly<Record<string, number>>;
 export interface Deployment {
   readonly stack?: string;
   readonly compose?: boolean;
-  /** False for Docker's client and earlier releases. */
+  /** False for Docker's client. */
   readonly records?: boolean;
   readonly prune?: boolean;
   /** The file's own value of `skein.volumes`. */
@@ -75,11 +75,9 @@ export class WritingCluster extends TestCluster {
   onStart: (task: Task, beside: readonly Task[]) => void = () => {};
   readonly #form: Form;
 
-  /** @param release whose defaults the swarm has. */
-  constructor(form: Form, release = '0.5.0', nodeIds = ['n1']) {
+  constructor(form: Form, nodeIds = ['n1']) {
     super();
     this.#form = form;
-    adoptDefaultsOf(this, release);
     const plugins = (['local', 'global'] as const).flatMap((scope) => [
       { type: 'Volume', name: `${scope}-disks:latest` },
       scopePlugin(`${scope}-disks:latest`, scope),

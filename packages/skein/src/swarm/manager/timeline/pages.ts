@@ -2,9 +2,7 @@
 import * as z from 'zod';
 import type { Timeline, TimelineEntry } from '../../../base/engine-api/index.ts';
 import { timelineEntryShape } from '../../../base/engine-api/own-answers.ts';
-import { hasFeature } from '../../../base/index.ts';
 import type { Secret } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeRole, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { deleteInternal, putInternal } from '../internal-secrets.ts';
 
@@ -43,14 +41,6 @@ export function putPage(tx: WriteTransaction, number: number, entries: readonly 
   else putInternal(tx, prefix + number, Buffer.from(JSON.stringify(entries)));
 }
 
-/** @returns the host names of the running managers that know no timeline. */
-export const earlierManagers = (tx: ReadTransaction): string[] =>
-  tx
-    .list('node')
-    .filter(({ role, status }) => role === NodeRole.MANAGER && status?.state !== NodeStatus_State.DOWN)
-    .filter((node) => hasFeature(node, 'manager') && !hasFeature(node, 'timeline'))
-    .map(({ description }) => description?.hostname ?? '');
-
 export interface TimelineQuery {
   /** Milliseconds since the epoch. */
   readonly since?: number | undefined;
@@ -72,11 +62,6 @@ export function readTimeline(tx: ReadTransaction, query: TimelineQuery = {}): Ti
   const latest = new Set(wanted.toSorted((a, b) => Date.parse(a.Last) - Date.parse(b.Last)).slice(-limit));
   return {
     Entries: wanted.filter((each) => latest.has(each)).sort((a, b) => Date.parse(a.Time) - Date.parse(b.Time)),
-    Warnings: [
-      ...(pages.includes(undefined) ? ['this manager cannot read a part of the timeline'] : []),
-      ...earlierManagers(tx).map(
-        (name) => `the timeline gets no entries until Skein is upgraded on the manager ${name}`,
-      ),
-    ],
+    Warnings: pages.includes(undefined) ? ['this manager cannot read a part of the timeline'] : [],
   };
 }

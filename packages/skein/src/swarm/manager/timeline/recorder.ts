@@ -4,7 +4,7 @@ import { NotLeader, type StoreEvent, type WriteTransaction } from '../../store/i
 import type { LoopContext } from '../loop.ts';
 import { Book, type Happening, limits } from './book.ts';
 import { happeningOf } from './happenings.ts';
-import { earlierManagers, pagesOf, putPage } from './pages.ts';
+import { pagesOf, putPage } from './pages.ts';
 
 /** How long a change waits for others. These limit the writes, however often tasks fail. */
 const delays = { newsMs: 1_000, repeatMs: 60_000, retryMs: 10_000, expiryMs: 3_600_000 } as const;
@@ -47,10 +47,10 @@ export class Recorder implements Disposable {
     this.#flushWithin(isNews ? delays.newsMs : delays.repeatMs);
   }
 
-  /** Writes unless a manager of an earlier release would show that in `docker events`. @returns whether it has. */
+  /** @returns whether it has written. */
   write(change: (tx: WriteTransaction) => void): boolean {
     const { store } = this.#context;
-    if (this.#isOver() || store.view(earlierManagers).length > 0) return false;
+    if (this.#isOver()) return false;
     try {
       store.update(change);
       return true;

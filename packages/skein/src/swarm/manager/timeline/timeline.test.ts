@@ -1,15 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { featurePlugin, silentLogger } from '../../../base/index.ts';
+import { silentLogger } from '../../../base/index.ts';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
-import {
-  ContainerStatusSchema,
-  NodeRole,
-  NodeStatus_State,
-  PluginDescriptionSchema,
-  TaskState,
-} from '../../../base/swarmkit/gen/types_pb.js';
+import { ContainerStatusSchema, NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { putInternal } from '../internal-secrets.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 import { limits } from './book.ts';
@@ -145,22 +139,6 @@ test('a page that cannot be read stays, and is reported', async () => {
   cluster.deploy(serviceSpec('web'));
   assert.deepEqual(cluster.texts(), ['web was created']);
   assert.deepEqual(cluster.timeline().Warnings, ['this manager cannot read a part of the timeline']);
-});
-
-test('entries wait while a manager has an earlier release, and no webhook can be set', async () => {
-  await using cluster = new RecordedCluster();
-  cluster.addNode('n2', (node) => {
-    node.role = NodeRole.MANAGER;
-    const plugins = [create(PluginDescriptionSchema, featurePlugin('manager'))];
-    Object.assign(node.description?.engine ?? {}, { plugins });
-  });
-  cluster.deploy(serviceSpec('web'));
-  assert.deepEqual(cluster.texts(), []);
-  assert.match(cluster.timeline().Warnings.join(), /until Skein is upgraded on the manager host-n2/);
-  assert.throws(() => cluster.control.setWebhook('https://hook.test/'), /upgrade Skein on host-n2 first/);
-  cluster.addNode('n2');
-  cluster.run(11_000);
-  assert.deepEqual(cluster.texts({ service: 'web' }), ['web was created']);
 });
 
 test('a wrong address of the webhook is refused without being quoted', async () => {

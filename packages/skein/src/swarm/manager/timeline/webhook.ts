@@ -1,9 +1,9 @@
 /** The webhook's address, and the leader's record of alarms. Both are internal secrets. */
 import * as z from 'zod';
-import { invalid, SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { deleteInternal, putInternal } from '../internal-secrets.ts';
-import { earlierManagers, jsonOf } from './pages.ts';
+import { jsonOf } from './pages.ts';
 
 const names = { webhook: 'skein-alarms/webhook', alarms: 'skein-alarms/state' } as const;
 const longestAddress = 2_000;
@@ -26,15 +26,12 @@ const put = (tx: WriteTransaction, name: string, value: object): void =>
 export const webhookOf = (tx: ReadTransaction): Webhook | undefined => read(tx, names.webhook, webhookShape);
 
 /** @throws SkeinError, which never quotes the address. */
-export function checkWebhook(tx: ReadTransaction, address: string): void {
+export function checkWebhook(address: string): void {
   if (address === '') return;
   if (!/^https?:\/\/\S+$/i.test(address) || !URL.canParse(address) || address.length > longestAddress)
     throw invalid(
       `invalid webhook: use one address that begins with https:// or http://, and has at most ${longestAddress} characters`,
     );
-  const earlier = earlierManagers(tx).join(', ');
-  if (earlier)
-    throw new SkeinError('FailedPrecondition', `an earlier release sends no alarms: upgrade Skein on ${earlier} first`);
 }
 
 /** @param address is empty to remove the webhook. */

@@ -10,7 +10,6 @@ import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import { type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { expandTemplate } from '../../template/index.ts';
-import { hasDefault } from '../defaults.ts';
 import { claimsIn, isCurrent, Kind, kinds, Role } from './claims.ts';
 
 /** A slot of a service, with the spec that counts: a task's may be older than the service's. */
@@ -29,12 +28,9 @@ export interface Datum {
 
 export const serviceName = ({ spec }: Service): string => spec?.annotations?.name ?? '';
 export const shares = ({ spec }: Service): boolean => volumePolicyOf(spec?.annotations?.labels) === 'share';
+export const waitsByDefault = (tx: ReadTransaction): boolean => tx.list('cluster')[0]?.waitsForVolumes ?? true;
 export const policyOf = (tx: ReadTransaction, { spec }: Service): VolumePolicy =>
-  volumePolicyOf(spec?.annotations?.labels, hasDefault(tx, 'volumes'));
-
-/** @returns false if the service only follows because its swarm has older defaults. */
-export const asksToFollow = ({ spec }: Service): boolean =>
-  volumePolicyOf(spec?.annotations?.labels, true) === 'follow';
+  volumePolicyOf(spec?.annotations?.labels, waitsByDefault(tx));
 
 /** Tasks of other modes stay on their node anyway. */
 export const isMovable = ({ spec }: Service): boolean =>
@@ -60,7 +56,7 @@ export function sourceOf({ source }: Mount, { service, slot }: SlotSpec): string
   return name?.includes('\0') ? undefined : name;
 }
 
-/** @returns the scope of a volume plugin. Undefined if no node has told it: dockerd and earlier releases do not. */
+/** @returns the scope of a volume plugin. Undefined if no node has told it: dockerd does not. */
 export function scopeOf(tx: ReadTransaction, plugin: string): VolumeScope | undefined {
   return (['global', 'local'] as const).find((scope) => {
     const { type, name } = scopePlugin(plugin, scope);

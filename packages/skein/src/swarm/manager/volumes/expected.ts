@@ -9,7 +9,6 @@ import {
   type VolumeClaim,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { hasDefault } from '../defaults.ts';
 import { newVolume } from '../tasks.ts';
 import { stopsFirst } from '../writers/rivals.ts';
 import { askUser, decision } from './cases.ts';
@@ -29,7 +28,7 @@ import {
   State,
 } from './claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories, wasRemoved } from './copies.ts';
-import { type Datum, dataOf, kindOf, mountsOf, type SlotSpec, serviceName } from './data.ts';
+import { type Datum, dataOf, kindOf, mountsOf, type SlotSpec, serviceName, waitsByDefault } from './data.ts';
 import { hostsOf } from './homes.ts';
 import { isSlot, type PlacedWith } from './users.ts';
 
@@ -67,7 +66,7 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
 
 /** The tasks of a global service have no claims. Their node knows whether it has had the volume. */
 export function expectedOfGlobal(tx: ReadTransaction, { spec, serviceId }: Task, now: number): ExpectedVolume[] {
-  if (!hasDefault(tx, 'volumes') || tx.get('service', serviceId)?.spec?.mode.case !== 'global') return [];
+  if (!waitsByDefault(tx) || tx.get('service', serviceId)?.spec?.mode.case !== 'global') return [];
   return mountsOf(spec)
     .filter((mount) => kindOf(tx, mount) === Kind.LOCAL && !mount.readOnly && /^[\w.-]+$/.test(mount.source))
     .map(({ source: volume }) =>

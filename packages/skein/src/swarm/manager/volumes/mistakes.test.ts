@@ -236,8 +236,6 @@ async function splitVolumes(swarm: Swarm, options: Options): Promise<void> {
   };
   await mount('data', 'log');
   await mount('data');
-  // The ledger does not know the limit of older defaults.
-  if (!options.policy) swarm.ledger.giveUp('log');
   swarm.setActive('n2');
   await swarm.pass(restartTicks);
   swarm.setActive('n1', 'n2');
@@ -245,19 +243,16 @@ async function splitVolumes(swarm: Swarm, options: Options): Promise<void> {
 }
 
 test('with follow, a task whose volumes are on two nodes waits while both could run it', async () => {
-  await using swarm = await Swarm.with({ policy: 'follow' });
-  await splitVolumes(swarm, { policy: 'follow' });
-  assert.match(swarm.ps(), /PENDING volume data is on host-n2 and volume log is on host-n1: bring them together/);
-  swarm.setActive('n2');
-  await swarm.pass(restartTicks);
-  assert.equal(swarm.ps(), 'n2 RUNNING');
-});
-
-test('without a label, a swarm with older defaults starts such a task', async () => {
-  await using swarm = await Swarm.with();
-  swarm.volumes.setDefault('follow');
-  await splitVolumes(swarm, {});
-  assert.equal(swarm.ps(), 'n2 RUNNING');
+  for (const policy of ['follow', '']) {
+    const options = { policy, change: label('skein.image-first', 'false') };
+    await using swarm = await Swarm.with(options);
+    if (!policy) swarm.volumes.setDefault('follow');
+    await splitVolumes(swarm, options);
+    assert.match(swarm.ps(), /PENDING volume data is on host-n2 and volume log is on host-n1: bring them together/);
+    swarm.setActive('n2');
+    await swarm.pass(restartTicks);
+    assert.equal(swarm.ps(), 'n2 RUNNING');
+  }
 });
 
 test('replicas and a reader that fail over to one node get the same new volume', async () => {
@@ -283,6 +278,8 @@ test('a copy has one writer, unless services ask to share it', async () => {
     /^WARNING: copy.1 has to wait: volume data on host-n1 belongs to db.1/,
   );
   swarm.control.removeService(swarm.id('copy'));
+  // Docker's client writes each service of its file.
+  swarm.update(swarm.id(), () => {});
   swarm.control.createService(withVolumes('php', ['data'], { change: label('com.docker.stack.namespace', 'shop') }));
   swarm.clock.advance(0);
   await swarm.pass(1);

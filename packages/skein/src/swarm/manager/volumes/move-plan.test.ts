@@ -93,7 +93,7 @@ const refusals: [string, Setup, RegExp][] = [
     [
       `${id} runs dockerd`,
       (swarm) => swarm.changeNode(id, withoutFeatures),
-      RegExp(`host-${id} runs dockerd.*: upgrade it`),
+      RegExp(`host-${id} runs dockerd.*: migrate it`),
     ],
     [
       `${id} is silent`,

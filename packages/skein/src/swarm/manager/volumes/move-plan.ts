@@ -223,7 +223,7 @@ export class MovePlanner {
 
   #hostObstacle(nodeId: string): string | undefined {
     const [name, node] = [nodeName(this.#tx, nodeId), this.#tx.get('node', nodeId)];
-    if (node && !hasFeature(node, 'volumes')) return `${name} runs dockerd or an earlier Skein: upgrade it`;
+    if (node && !hasFeature(node, 'volumes')) return `${name} runs dockerd: migrate it`;
     const inventory = this.#inventories.get(nodeId);
     if (!inventory) return `${name} does not answer: bring it back, or see "skein volume assign --help"`;
     return inventory.hasRsync ? undefined : `${name} lacks rsync: install it`;

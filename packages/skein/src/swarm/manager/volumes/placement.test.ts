@@ -134,7 +134,7 @@ test('scaling down keeps the first slot, also while that one does not run', asyn
 
 test('a task with data stays while its host answers, and then fails over with a remark', async () => {
   await using cluster = threeNodes();
-  const id = cluster.start(withVolumes('db', ['data']));
+  const id = cluster.start(withVolumes('db', ['data'], { policy: 'follow' }));
   const task = cluster.running(id)[0] ?? assert.fail();
   cluster.setNode(task.nodeId, { ...down, hostAnswers: true });
   assert.deepEqual(
@@ -159,7 +159,7 @@ test('a task with data stays while its host answers, and then fails over with a 
 
 test('a task with data is replaced when the host of its silent daemon is gone, too', async () => {
   await using cluster = threeNodes();
-  const id = cluster.start(withVolumes('db', ['data']));
+  const id = cluster.start(withVolumes('db', ['data'], { policy: 'follow' }));
   const [home] = cluster.where(id);
   cluster.setNode(home, { ...down, hostAnswers: true });
   assert.deepEqual(cluster.where(id), [home]);
@@ -177,7 +177,9 @@ for (const [why, harm] of harms)
   test(`a service that asks for it waits for a node that ${why}, until the user gives its data up`, async () => {
     await using cluster = threeNodes();
     cluster.crowd('n1');
-    const id = cluster.start(withVolumes('db', ['data', 'wal'], { policy: 'wait' }));
+    // Otherwise an update that no node can run leaves the task alone.
+    const change = label('skein.image-first', 'false');
+    const id = cluster.start(withVolumes('db', ['data', 'wal'], { policy: 'wait', change }));
     const [home = ''] = cluster.where(id);
     harm(cluster, home, id);
     cluster.run(90_000, 5_000);
@@ -220,8 +222,8 @@ const mounts: [string, string[], Options, boolean][] = [
   ['a cache', ['data'], { policy: 'share', mount: { volumeOptions: { labels: { 'skein.cache': 'true' } } } }, false],
   ['a volume of each node', ['data-{{.Node.ID}}'], { policy: 'wait' }, false],
   ['a socket of the host', ['/var/run/docker.sock'], { policy: 'share' }, false],
-  ['a path, by default', ['/srv/data'], {}, false],
-  ['a path, with the label', ['/srv/data'], { policy: 'share' }, true],
+  ['a path, with follow', ['/srv/data'], { policy: 'follow' }, false],
+  ['a path', ['/srv/data'], {}, true],
 ];
 for (const [what, sources, options, stays] of mounts)
   test(`${what} ${stays ? 'ties' : 'does not tie'} a task to its node`, async () => {
@@ -271,9 +273,10 @@ test('mistakes in the labels are refused', async () => {
 test('rebalancing replaces as few tasks as needed, one at a time, and none with data', async () => {
   await using cluster = threeNodes();
   for (const node of ['n2', 'n3']) cluster.setNode(node, down);
-  const [web = '', db = ''] = [serviceSpec('web', { replicas: 6 }), withVolumes('db', ['data'], { replicas: 2 })].map(
-    cluster.start,
-  );
+  const [web = '', db = ''] = [
+    serviceSpec('web', { replicas: 6 }),
+    withVolumes('db', ['data'], { replicas: 2, policy: 'share' }),
+  ].map(cluster.start);
   for (const node of ['n2', 'n3']) cluster.setNode(node, ready);
   const { Tasks, Skipped } = cluster.control.rebalance([], false);
   assert.deepEqual([Tasks.length, Skipped.map(({ Service }) => Service)], [4, ['db']]);
@@ -283,8 +286,9 @@ test('rebalancing replaces as few tasks as needed, one at a time, and none with 
   }
   assert.deepEqual(cluster.where(web).sort(), ['n1', 'n1', 'n2', 'n2', 'n3', 'n3']);
   assert.deepEqual([cluster.tasks(web).length, cluster.where(db)], [10, ['n1', 'n1']]);
+  cluster.settle();
   assert.equal(cluster.service(web).updateStatus?.state, UpdateStatus_UpdateState.COMPLETED);
-  assert.deepEqual(cluster.control.rebalance(['web'], false), { Tasks: [], Skipped: [], IsQueued: false });
+  assert.deepEqual(cluster.control.rebalance(['web'], false), { Tasks: [], Skipped: [], IsQueued: true });
 });
 
 test('a rebalancing that fails pauses, and restores no earlier spec', async () => {

@@ -1,7 +1,7 @@
 /** After a restore, a task that waits for its data also waits for every node. Each test follows a remedy. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adoptDefaultsOf, setImage } from '../testing/cluster.ts';
+import { setImage } from '../testing/cluster.ts';
 import { restartTicks, Swarm, signal } from '../testing/database-swarm.ts';
 import { emptyDisk } from '../testing/volume-nodes.ts';
 import { withVolumes } from '../testing/volume-specs.ts';
@@ -118,7 +118,6 @@ test('an overloaded node gets more time for its next answer', async () => {
 
 test('an update right after a restore waits for the nodes, and is not refused', async () => {
   await using swarm = await Swarm.with();
-  adoptDefaultsOf(swarm, '0.5.0');
   await swarm.backUp()();
   swarm.setHost('n3', 'off');
   swarm.update(swarm.id(), (spec) => setImage(spec, 'db:2'));

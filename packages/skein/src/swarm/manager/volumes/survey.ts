@@ -23,7 +23,7 @@ const firstAnswersMs = 30_000;
 
 export type Answer = { readonly inventory: Inventory } | { readonly error: string };
 
-/** dockerd and earlier releases do not tell. */
+/** dockerd does not tell. */
 export const canBeAsked = (node: Node): boolean =>
   hasFeature(node, 'volumes') && node.status?.state !== NodeStatus_State.DOWN;
 

@@ -6,7 +6,6 @@ import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { hasDefault } from '../defaults.ts';
 import { createdMs, isOnNode, isWanted } from '../tasks.ts';
 import { claimsIn, describeVolume, isCurrent, Kind, nodeName, slotName } from '../volumes/claims.ts';
 import { mountsOf, policyOf, type SlotSpec, serviceName } from '../volumes/data.ts';
@@ -54,7 +53,7 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
   const labels = service.spec?.annotations?.labels ?? {};
   const declaration = declarationIn(labels);
   const value = skeinLabels.volumes.values.find((each) => each === labels[volumesLabel]);
-  // Earlier releases have not recorded whose label it is.
+  // Without the record, it is unknown whose label it is.
   const isShareImplied = value === 'share' && (declaration?.isShareImplied ?? skeinLabels.deployment.key in labels);
   return {
     service: serviceName(service),
@@ -83,16 +82,16 @@ export function isGuarded(tx: ReadTransaction, service: Service, { reach }: Pick
   const writer = writerOf({ service, slot: 1n });
   if (asksToShare(writer)) return false;
   if (writer.declaration) return true;
-  return reach !== 'server' && hasDefault(tx, 'one-writer') && policyOf(tx, service) === 'wait';
+  return reach !== 'server' && policyOf(tx, service) === 'wait';
 }
 
-/** For plain volumes and those of global plugins, which `wait` guards in every swarm. @returns why the slots cannot both write. */
+/** For plain volumes and those of global plugins, which `wait` guards. @returns why the slots cannot both write. */
 export function conflictOn(tx: ReadTransaction, arriving: Slot, present: Slot): Conflict | undefined {
   const isEnforced = [arriving, present].some(
     ({ service }) => policyOf(tx, service) === 'wait' || isGuarded(tx, service, { reach: 'node' }),
   );
   const conflict = isEnforced ? conflictOf(arriving, present) : undefined;
-  // `barredByWriters` keeps a renamed service away, in the swarms that have that default.
+  // `barredByWriters` keeps a renamed service away.
   return conflict?.objection === 'twin' || conflict?.objection === 'renamed' ? undefined : conflict;
 }
 

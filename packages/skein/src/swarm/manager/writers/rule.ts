@@ -18,7 +18,7 @@ export interface Writer {
   readonly wish: 'share' | 'follow' | 'wait' | undefined;
   /** `--compose` has set `share`, or may have. */
   readonly isShareImplied: boolean;
-  /** Absent outside of a stack, and if Docker's client or an earlier release has deployed it. */
+  /** Absent outside of a stack, and if Docker's client has deployed it. */
   readonly declaration: Declaration | undefined;
   /** The slot exists only because the service was scaled beyond its file. */
   readonly isSurplus: boolean;
@@ -87,10 +87,17 @@ const verdictOn = decision<Pair, Objection | 'allowed'>(
 export function objectionTo(arriving: Writer, present: Writer): Objection | undefined {
   const isOneService = arriving.service === present.service;
   const isOneStack = !isOneService && arriving.stack !== '' && arriving.stack === present.stack;
-  const file = newerOf(arriving.declaration, present.declaration);
+  const file =
+    isOutdated(arriving, present) || isOutdated(present, arriving)
+      ? undefined
+      : newerOf(arriving.declaration, present.declaration);
   const verdict = verdictOn({ arriving, present, isOneService, isOneStack, file });
   return verdict === 'allowed' ? undefined : verdict;
 }
+
+/** Docker's client writes no record. If it has added a service to a stack, the stack's file is unknown again. */
+const isOutdated = (recorded: Writer, other: Writer): boolean =>
+  other.declaration === undefined && other.createdMs > recorded.writtenMs;
 
 const newerOf = (a: Declaration | undefined, b: Declaration | undefined): Declaration | undefined =>
   a && b && b.revision > a.revision ? b : (a ?? b);
@@ -114,6 +121,5 @@ export function wayToShare(writers: readonly Writer[]): string {
   const lacking = writers.filter((writer) => !asksToShare(writer));
   const names = [...new Set(lacking.map(({ service }) => service))].join(' and ');
   const place = lacking.some(({ stack }) => stack !== '') ? ' in deploy.labels' : '';
-  const isUnrecorded = lacking.some(({ isShareImplied, declaration }) => isShareImplied && !declaration);
-  return `give ${names} the label ${skeinLabels.volumes.key}=share${place}${isUnrecorded ? ', and deploy with --limit-writers' : ''}`;
+  return `give ${names} the label ${skeinLabels.volumes.key}=share${place}`;
 }

@@ -96,7 +96,7 @@ function adviceFor({ objection, arriving, present }: Rival): string {
   if (objection === 'twin' || objection === 'renamed') return remedyFor(objection, arriving, present);
   const isOneStack = arriving.stack !== '' && arriving.stack === present.stack;
   const limit = isOneStack
-    ? 'to allow only the writers of the file, deploy it with "skein stack deploy --limit-writers"'
+    ? 'to allow only the writers of the file, deploy it with "skein stack deploy"'
     : 'remove one of them, or give it another volume or path';
   return `${limit}. If both should write, ${wayToShare([arriving, present])}`;
 }

@@ -9,12 +9,12 @@ import { serviceName } from '../volumes/data.ts';
 
 const [rounds, steps] = [3, 25];
 const ways = {
-  'stack deploy --compose': { release: '0.5.0', compose: true, records: true },
-  'stack deploy': { release: '0.5.0', compose: false, records: true },
-  'stack deploy --compose in an old swarm': { release: '0.3.0', compose: true, records: true },
-  'stack deploy in an old swarm': { release: '0.3.0', compose: false, records: true },
-  "Docker's client": { release: '0.5.0', compose: false, records: false },
-};
+  'stack deploy --compose': { volumes: 'wait', compose: true, records: true },
+  'stack deploy': { volumes: 'wait', compose: false, records: true },
+  'stack deploy --compose in a swarm that follows': { volumes: 'follow', compose: true, records: true },
+  'stack deploy in a swarm that follows': { volumes: 'follow', compose: false, records: true },
+  "Docker's client": { volumes: 'wait', compose: false, records: false },
+} as const;
 
 const nameOf = ({ serviceAnnotations }: Task): string => serviceAnnotations?.name ?? '';
 
@@ -63,7 +63,8 @@ async function play(form: Form, way: (typeof ways)[keyof typeof ways], seed: num
     return Math.floor(state / 7) % count;
   };
   const pick = <T>(list: readonly T[]): T | undefined => list[below(Math.max(1, list.length))];
-  await using cluster = new WritingCluster(form, way.release, below(2) === 0 ? ['n1'] : ['n1', 'n2']);
+  await using cluster = new WritingCluster(form, below(2) === 0 ? ['n1'] : ['n1', 'n2']);
+  cluster.control.volumes.setDefault(way.volumes);
   const [oracle, history] = [new Oracle(), [`seed ${seed}`]];
   const placeOf = (task: Task): string => `${task.serviceId} ${task.slot} ${form.isRemote ? '' : task.nodeId}`;
   const written = new Set<string>();
@@ -100,8 +101,8 @@ async function play(form: Form, way: (typeof ways)[keyof typeof ways], seed: num
       rename: () => deploy({ [pick(['db', 'postgres', 'tool']) ?? '']: 1 }, below(3) === 0),
     }),
   };
-  // Services without a record are not guarded against each other in an old swarm, or on a server.
-  if (way.release !== '0.5.0' || form === forms.NFS) delete actions['service create'];
+  // Services without a record are not guarded against each other in a swarm that follows, or on a server.
+  if (way.volumes === 'follow' || form === forms.NFS) delete actions['service create'];
   deploy(file, false);
   for (let step = 0; step < steps; step++) {
     cluster.run(250 * (1 + below(40)), 250);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { adoptDefaultsOf, serviceSpec, setImage } from '../testing/cluster.ts';
+import { serviceSpec, setImage } from '../testing/cluster.ts';
 import { MovingCluster } from '../testing/moving-cluster.ts';
 import { constrain, containerOf, label, withVolumes } from '../testing/volume-specs.ts';
 import { type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
@@ -44,7 +44,7 @@ for (const [name, form] of Object.entries<Form>(forms)) {
   });
 
   test(`${name}: a renamed service waits on every node, also while the old one restarts, until that is gone`, async () => {
-    await using cluster = new WritingCluster(form, '0.5.0', ['n1', 'n2']);
+    await using cluster = new WritingCluster(form, ['n1', 'n2']);
     cluster.deploy({ db: 1 });
     cluster.settle();
     assert.match(
@@ -119,35 +119,15 @@ test('a service that has left the file keeps running through restarts, but does 
   }
 });
 
-test('a stack of 0.4.0 runs as before with a warning, and gets the record without a restart', async () => {
-  for (const form of [forms['a named volume'], forms['a bind mount']]) {
-    await using cluster = new WritingCluster(form, '0.4.0');
-    const earlier = { ...compose, records: false };
-    cluster.deploy({ db: 1 }, earlier);
-    cluster.settle();
-    assert.equal(cluster.deploy({ db: 1 }, earlier), '');
-    assert.match(
-      cluster.scale('shop_db', 2),
-      /^WARNING: shop_db.2 will write to .* beside shop_db.1.* --limit-writers/,
-    );
-    assert.deepEqual(cluster.settle(), runs('shop_db.1', 'shop_db.2'));
-    assert.match(cluster.findings().join(), /^shop_db.1 shop_db.2 .* on host-n1: .* --limit-writers/);
-    const tasks = cluster.running().map(({ id }) => id);
-    cluster.deploy({ db: 2 }, compose);
-    assert.match(cluster.scale('shop_db', 3), /^WARNING: shop_db.3 has to wait/);
-    cluster.settle();
-    assert.deepEqual([cluster.running().map(({ id }) => id), cluster.findings()], [tasks, []]);
-  }
-});
-
-test('outside of stacks, a path has one writer with the defaults of 0.5.0. Writers from before keep it', async () => {
-  await using cluster = new WritingCluster(forms['a bind mount'], '0.4.0');
+test('outside of stacks, a path has one writer unless the swarm follows. Writers from before keep it', async () => {
+  await using cluster = new WritingCluster(forms['a bind mount']);
+  cluster.control.volumes.setDefault('follow');
   assert.match(
     cluster.create(cluster.specOf('db', { replicas: 2 })),
     /^WARNING: db.2 will write to path \/srv\/data on host-n1/,
   );
   cluster.settle();
-  adoptDefaultsOf(cluster, '0.5.0');
+  cluster.control.volumes.setDefault('wait');
   assert.equal(update(cluster, 'db'), '');
   assert.deepEqual(cluster.settle(), runs('db.1', 'db.2'));
   assert.match(cluster.scale('db', 3), /^WARNING: db.3 has to wait: .* give db the label skein.volumes=share$/);
@@ -158,7 +138,7 @@ test('outside of stacks, a path has one writer with the defaults of 0.5.0. Write
 
 for (const name of ['a named volume', 'a bind mount'] as const)
   test(`${name}: a service that Docker's client has renamed waits for the old one, and then gets its node`, async () => {
-    await using cluster = new WritingCluster(forms[name], '0.5.0', ['n1', 'n2']);
+    await using cluster = new WritingCluster(forms[name], ['n1', 'n2']);
     cluster.deploy({ db: 1 }, { records: false });
     cluster.settle();
     const [old] = cluster.running();
@@ -192,8 +172,9 @@ test("a service with another image waits, too, if a later deployment of Docker's
   assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 2]);
 });
 
-test("in a swarm of 0.4.0, a service that Docker's client has renamed only gets a warning", async () => {
-  await using cluster = new WritingCluster(forms['a named volume'], '0.4.0');
+test("in a swarm that follows, a service that Docker's client has renamed only gets a warning", async () => {
+  await using cluster = new WritingCluster(forms['a named volume']);
+  cluster.control.volumes.setDefault('follow');
   cluster.deploy({ db: 1 }, { records: false });
   cluster.settle();
   const renamed = cluster.deploy({ postgres: 1 }, { records: false });
@@ -205,7 +186,6 @@ test("in a swarm of 0.4.0, a service that Docker's client has renamed only gets 
 
 test('writers that have run together move together', async () => {
   await using cluster = await MovingCluster.with(withVolumes('db', ['data'], { policy: 'share', replicas: 2 }));
-  adoptDefaultsOf(cluster, '0.5.0');
   await cluster.until('both run', () => cluster.running().length === 2);
   cluster.update(cluster.running()[0]?.serviceId ?? '', label('skein.volumes', 'wait'));
   await cluster.startMove('n2');
@@ -214,8 +194,9 @@ test('writers that have run together move together', async () => {
 });
 
 test('replicas with a path on separate nodes get no warning', async () => {
-  for (const release of ['0.3.0', '0.5.0']) {
-    await using cluster = new WritingCluster(forms['a bind mount'], release, ['n1', 'n2']);
+  for (const policy of ['follow', 'wait'] as const) {
+    await using cluster = new WritingCluster(forms['a bind mount'], ['n1', 'n2']);
+    cluster.control.volumes.setDefault(policy);
     assert.equal(cluster.create(cluster.specOf('db', { replicas: 2 })), '');
     assert.deepEqual([cluster.settle(), cluster.findings()], [runs('db.1', 'db.2'), []]);
   }
@@ -260,7 +241,7 @@ test('a single file, and a volume of each node, have one writer', async () => {
 });
 
 test('a task on NFS fails over, and without a record any number of tasks use it', async () => {
-  await using cluster = new WritingCluster(forms.NFS, '0.5.0', ['n1', 'n2']);
+  await using cluster = new WritingCluster(forms.NFS, ['n1', 'n2']);
   cluster.deploy({ db: 1 });
   cluster.settle();
   const nodeId = cluster.running()[0]?.nodeId ?? '';

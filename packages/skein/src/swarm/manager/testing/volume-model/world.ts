@@ -103,6 +103,7 @@ export class World extends TestCluster {
       await turn();
       await this.clock.advanceAsync(tickMs);
       for (const { task } of this.#containers.values()) this.ledger.write(task);
+      this.answerOrders();
       this.#stopContainers();
       for (const task of this.tasks().filter((each) => isOnNode(each) && this.isUp(each.nodeId))) {
         const next = this.#step(task);
