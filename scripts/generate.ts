@@ -11,7 +11,6 @@ import { commandSections } from './command-page.ts';
 import { compatibilityTables } from './compatibility-page.ts';
 import { configurationTables } from './configuration-page.ts';
 import { checkTables } from './doctor-page.ts';
-import { refusedSettings } from './downgrade-page.ts';
 import { labelTables } from './labels-page.ts';
 import { openApiDocument, routeTable } from './openapi/document.ts';
 
@@ -74,7 +73,6 @@ write('docs/openapi.yaml', openApiDocument());
 
 /** Pages with generated tables between two marks. */
 const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
-  ['docs/operations/upgrades.md', refusedSettings],
   ['docs/reference/api.md', routeTable],
   ['docs/reference/commands.md', commandSections],
   ['docs/reference/compatibility.md', compatibilityTables],

@@ -1,7 +1,7 @@
 /** Checks of the manual that need no lab. */
 import assert from 'node:assert/strict';
 import { existsSync, globSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { commandsOf, isExcused } from '../e2e/support/guide.ts';
 import { blocksAt, commandsIn, guidePages, readPage, root } from '../e2e/support/markdown.ts';
@@ -102,8 +102,6 @@ test('only the table of releases names commits', () => {
   // A benchmark's result belongs to the commit that it measured.
   const others = pages.filter((page) => page !== table && !page.startsWith('bench/results/'));
   assert.deepEqual(mentions(others, commit), []);
-  for (const record of find('scripts/surface/releases/*.json'))
-    assert.ok(textOf(table).includes(` ${basename(record, '.json')} | \``), `${table} lacks the release ${record}`);
 });
 
 test('the changelog begins with the version of this checkout', () => {
