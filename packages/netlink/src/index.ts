@@ -27,7 +27,6 @@ export { BpfRingBuffer, type RingHandlers } from './bpf/ring-buffer.ts';
 export { decodeFrame, type Layer } from './capture/decode.ts';
 export { type CapturedFrame, type CaptureOptions, PacketSocket } from './capture/packet-socket.ts';
 export { encodePcap, pcapFileHeader, pcapRecord } from './capture/pcap.ts';
-export * from './deprecated.ts';
 export { copyDescriptor, unixListener, waitForInput } from './descriptors.ts';
 export { errnoName, hasCode, NetlinkError, SystemError } from './errors.ts';
 export {

@@ -2,8 +2,8 @@ import type { AckResp, Address, Part, Ping, PushPull } from '../wire/index.ts';
 
 /** Receives the messages of a channel. The handlers do not throw. */
 export interface ChannelHandler {
-  /** Whether a living member has this address. Members are served before strangers. By default, none has. */
-  isMemberHost?(host: string): boolean;
+  /** Whether a living member has this address. Members are served before strangers. */
+  isMemberHost(host: string): boolean;
   /** The messages of one packet. */
   packet(from: Address, parts: readonly Part[]): void;
   /** A peer's state; returns this node's. */

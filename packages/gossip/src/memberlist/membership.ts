@@ -1,4 +1,4 @@
-import { type Clock, type Counters, dateOf, type Logger, type Random, randomInteger } from '../runtime/index.ts';
+import { type Clock, type Counters, type Logger, type Random, randomInteger } from '../runtime/index.ts';
 import {
   type Accusation,
   type Address,
@@ -249,7 +249,7 @@ export class Membership {
    * the 32 bits, and the node could never refute again.
    */
   #isPossible(incarnation: number): boolean {
-    return incarnation <= dateOf(this.#options.clock) / 1_000;
+    return incarnation <= this.#options.clock.date() / 1_000;
   }
 
   #refute(accused: number): void {

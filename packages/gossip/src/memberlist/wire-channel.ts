@@ -67,7 +67,7 @@ export class WireChannel implements Channel {
   }
 
   #packet(handler: ChannelHandler, from: Address, bytes: Uint8Array): void {
-    const member = handler.isMemberHost?.(from.host) ? from.host : undefined;
+    const member = handler.isMemberHost(from.host) ? from.host : undefined;
     if (!this.#garbage.accepts(member)) {
       this.#options.drops.add('flood');
       return;
@@ -104,7 +104,7 @@ export class WireChannel implements Channel {
   }
 
   async #serve(handler: ChannelHandler, stream: Stream): Promise<void> {
-    const isMember = handler.isMemberHost?.(stream.remote.host) ?? false;
+    const isMember = handler.isMemberHost(stream.remote.host);
     const deadline = this.#deadline(stream, this.#options.streamTimeout);
     try {
       const request = await this.#request(stream, isMember);

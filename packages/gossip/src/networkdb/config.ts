@@ -49,21 +49,13 @@ export interface NetworkDBConfig {
   readonly maxAttachments: number;
   readonly maxQueuedEvents: number;
   readonly maxNetworks: number;
-  /** @deprecated Use `newPeerAskers`. */
-  readonly askingWhoIsNew?: number;
-  /**
-   * Entries of one network, including tombstones. Further keys are refused.
-   * @deprecated Use `maxBytesPerNetwork`, with which one owner cannot keep the others from writing.
-   */
-  readonly maxEntriesPerNetwork?: number;
 }
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
 const MIB = 1024 * 1024;
-const NEW_PEER_ASKERS = 4;
 
-export const networkDBConfig: Required<NetworkDBConfig> = {
+export const networkDBConfig: NetworkDBConfig = {
   gossipInterval: 200,
   gossipDelay: 20,
   gossipNodes: 3,
@@ -72,7 +64,7 @@ export const networkDBConfig: Required<NetworkDBConfig> = {
   bulkSyncInterval: 30 * SECOND,
   bulkSyncTimeout: 30 * SECOND,
   newcomerDelay: SECOND,
-  newPeerAskers: NEW_PEER_ASKERS,
+  newPeerAskers: 4,
   syncedOnReturn: 16,
   bulkSyncChunk: 4 * 1024 * 1024,
   reapEntry: 30 * MINUTE,
@@ -92,14 +84,4 @@ export const networkDBConfig: Required<NetworkDBConfig> = {
   maxAttachments: 131_072,
   maxQueuedEvents: 8_192,
   maxNetworks: 4_096,
-  askingWhoIsNew: NEW_PEER_ASKERS,
-  maxEntriesPerNetwork: Number.POSITIVE_INFINITY,
 };
-
-/** Adds the defaults, and applies deprecated names. */
-export function completeConfig(given: Partial<NetworkDBConfig> = {}): NetworkDBConfig {
-  const config = { ...networkDBConfig, ...given };
-  // A changed copy of the defaults has both names, so the one that differs from the default counts.
-  if (config.newPeerAskers === NEW_PEER_ASKERS) config.newPeerAskers = config.askingWhoIsNew;
-  return config;
-}

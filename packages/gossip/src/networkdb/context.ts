@@ -8,7 +8,7 @@ import {
   systemRandom,
 } from '../runtime/index.ts';
 import { type GossipCodec, protobufCodec } from './codec.ts';
-import { completeConfig, type NetworkDBConfig } from './config.ts';
+import { type NetworkDBConfig, networkDBConfig } from './config.ts';
 import { LamportClock } from './lamport.ts';
 import type { NetworkDBOptions } from './options.ts';
 import type { OwnNetwork } from './own-network.ts';
@@ -49,7 +49,7 @@ export interface Context {
 export function newContext(options: NetworkDBOptions): Context {
   const { clock = systemClock, random = systemRandom, logger = silentLogger, codec = protobufCodec } = options;
   const self = options.nodeName ?? Buffer.from(random.bytes(NODE_NAME_BYTES)).toString('hex');
-  const config = completeConfig(options.config);
+  const config = { ...networkDBConfig, ...options.config };
   const drops = new Counters();
   const networks = new Map<string, OwnNetwork>();
   const peers = new PeerTable({ self, config, clock, drops, isOwnNetwork: (networkId) => networks.has(networkId) });

@@ -1,4 +1,4 @@
-import { type Clock, dateOf } from '../runtime/index.ts';
+import type { Clock } from '../runtime/index.ts';
 
 const TICKS_PER_MS = 1_000;
 
@@ -30,7 +30,7 @@ export class LamportClock {
 
   /** Advances past a time of another node. Returns false, and does nothing, for a time that no honest node can have. */
   witness(time: number): boolean {
-    if (time > dateOf(this.#clock) * TICKS_PER_MS) return false;
+    if (time > this.#clock.date() * TICKS_PER_MS) return false;
     if (time >= this.#time) this.#time = time + 1;
     return true;
   }

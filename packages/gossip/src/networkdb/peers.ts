@@ -1,4 +1,4 @@
-import { type Clock, type Counters, dateOf } from '../runtime/index.ts';
+import type { Clock, Counters } from '../runtime/index.ts';
 import { type Address, formatAddress } from '../wire/index.ts';
 import { MAX_NETWORK_ID, type NetworkEntry, type NetworkEvent, type NodeEvent } from './codec.ts';
 import type { NetworkDBConfig } from './config.ts';
@@ -220,7 +220,7 @@ export class PeerTable {
     peer.state = state;
     peer.since = this.#options.clock.now();
     if (before === 'failed' && state === 'alive')
-      peer.returned = [...peer.returned, dateOf(this.#options.clock)].slice(-MAX_RETURNS);
+      peer.returned = [...peer.returned, this.#options.clock.date()].slice(-MAX_RETURNS);
     if (state === 'failed') this.#failed.add(peer);
     else this.#failed.delete(peer);
     for (const networkId of peer.networks.keys()) this.#activeOn.delete(networkId);

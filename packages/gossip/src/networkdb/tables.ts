@@ -44,7 +44,7 @@ const mayBeKept = ({ deleted, isUntold = false }: Entry): boolean => !deleted ||
 export interface TableStoreOptions {
   /** This node's name. */
   readonly self: string;
-  readonly config: Pick<NetworkDBConfig, 'maxBytesPerNetwork' | 'maxValueSize' | 'maxEntriesPerNetwork'>;
+  readonly config: Pick<NetworkDBConfig, 'maxBytesPerNetwork' | 'maxValueSize'>;
   isReachable(owner: string): boolean;
   emit(change: TableChange): void;
 }
@@ -84,13 +84,11 @@ export class TableStore {
 
   /**
    * Makes room for an entry. A full network loses entries of the owner that takes most, so that one owner cannot keep
-   * the others from writing. Returns false if the value is too large, this node's own entries fill the network, or a
-   * new key exceeds `maxEntriesPerNetwork`.
+   * the others from writing. Returns false if the value is too large, or this node's own entries fill the network.
    */
   makeRoom(networkId: string, table: string, key: string, value: Uint8Array): boolean {
-    const { maxBytesPerNetwork, maxValueSize, maxEntriesPerNetwork = Number.POSITIVE_INFINITY } = this.#options.config;
+    const { maxBytesPerNetwork, maxValueSize } = this.#options.config;
     if (value.length > maxValueSize) return false;
-    if (this.size(networkId) >= maxEntriesPerNetwork && !this.get(networkId, table, key)) return false;
     for (;;) {
       const before = this.get(networkId, table, key);
       const added = sizeOf(table, key, value) - (before ? sizeOf(table, key, before.value) : 0);

@@ -5,8 +5,8 @@ export type Timer = object;
 export interface Clock {
   /** Monotonic time in ms. */
   now(): number;
-  /** Time of day in ms since 1970. It may jump when the host's clock is set. `Date.now()` by default. */
-  date?(): number;
+  /** Time of day in ms since 1970. It may jump when the host's clock is set. */
+  date(): number;
   /** Runs `callback` once, `delay` ms from now. */
   setTimeout(callback: () => void, delay: number): Timer;
   /** Cancels a timer. Does nothing if it has fired. */
@@ -24,11 +24,6 @@ export const systemClock: Required<Clock> = {
   clearTimeout: (timer) => clearTimeout(timer as NodeJS.Timeout),
   shorten: (pause) => pause,
 };
-
-/** A clock's time of day, in ms since 1970. */
-export function dateOf(clock: Clock): number {
-  return clock.date?.() ?? systemClock.date();
-}
 
 /**
  * Resolves after `delay` ms of `clock`'s time, or as soon as `signal` aborts. Never rejects: check `signal.aborted`.

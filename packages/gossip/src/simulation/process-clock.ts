@@ -1,4 +1,4 @@
-import { type Clock, dateOf, type Timer } from '../runtime/index.ts';
+import type { Clock, Timer } from '../runtime/index.ts';
 
 interface ProcessTimer {
   readonly callback: () => void;
@@ -22,7 +22,7 @@ export class ProcessClock implements Clock {
   }
 
   date(): number {
-    return dateOf(this.#clock);
+    return this.#clock.date();
   }
 
   setTimeout(callback: () => void, delay: number): Timer {

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import * as fc from 'fast-check';
-import { attachTcx, detachTcx, NetworkNamespace, TCX_DROP, TCX_NEXT, type TcxTarget, tcxPrograms } from '../index.ts';
 import { RouteSocket } from '../route/route-socket.ts';
 import { udpSocketIn } from '../sockets.ts';
 import { TestNamespaces } from '../testing.ts';
@@ -187,20 +186,4 @@ test('files that are not BPF objects are refused with an explanation', async () 
   assert.throws(() => new BpfObject(compile('global', global)), /f refers to value, which is not a map/);
   const perCpu = source.replace('= { 1, 4, 8, 16, 1 }', '= { 6, 4, 8, 16, 0 }');
   assert.throws(() => new BpfObject(compile('per-cpu', perCpu)).createMap('counts'), /type 6 is not supported/);
-});
-
-test('the deprecated tcx functions attach, replace, list and detach, and leave clsact alone', (t) => {
-  if (ways[0] !== 'tcx') return t.skip('the kernel has no tcx');
-  using namespace = NetworkNamespace.temporary();
-  const target: TcxTarget = { namespace, index: 1, direction: 'ingress' };
-  using opened = new DisposableStack();
-  const load = (verdict: number) => opened.use(BpfProgram.load({ name: 'same', instructions: verdictOnly(verdict) }));
-  const ids = (programs: BpfProgram[]): number[] => programs.map((program) => opened.use(program).id);
-  const [onClsact, next, drop] = [load(TCX_NEXT), load(TCX_NEXT), load(TCX_DROP)];
-  attachToLink(target, onClsact, 'clsact');
-  attachTcx(target, next);
-  attachTcx(target, drop);
-  assert.deepEqual(ids(tcxPrograms(target)), [drop.id]);
-  detachTcx(target, 'same');
-  assert.deepEqual(ids(linkPrograms(target)), [onClsact.id]);
 });
