@@ -7,13 +7,14 @@
 #        debian-archive.sh kernel RELEASE                        prints the name of the release's kernel package
 # RELEASE can name another architecture: trixie/arm64.
 set -eu
+. "$(dirname "$0")/apt-lock.sh"
 
 # The security archive and backports have other labels.
 archives() { apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Component: main' 'Created-By: Packages'; }
 
 # Prints apt's name for Debian's archive. It can be a list of mirrors.
 archive() {
-  [ -n "$(archives)" ] || apt-get update -qq >&2
+  [ -n "$(archives)" ] || when_apt_is_free apt-get update -qq >&2
   archives | grep -m 1 -v '^cdrom:' || {
     echo "skein setup: apt has no source for Debian's archive; add one to /etc/apt/sources.list" >&2
     exit 1
@@ -27,7 +28,7 @@ use_release() {
   source="$(archive)"
   mkdir -p "$work/lists/partial" "$work/archives/partial"
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg target=Packages] $source ${1%/*} main" >"$work/sources.list"
-  with_release apt-get -qq --error-on=any update >&2
+  when_apt_is_free with_release apt-get -qq --error-on=any update >&2
 }
 
 # apt's unprivileged user cannot write to a checkout.

@@ -3,6 +3,7 @@
 # Usage: scripts/setup.sh [--unit | --build | --package | --demo | --test | --full | --long | --bench | --fresh]   Says what it installs; installs nothing that is there.
 set -eu
 cd "$(dirname "$0")/.."
+. scripts/apt-lock.sh
 purpose="${1:---build}"
 case "$purpose" in
   --unit | --build | --package | --demo | --test | --full | --long | --bench | --fresh) ;;
@@ -142,8 +143,8 @@ fi
 # Keeps packages from starting daemons: Skein starts its own and dockerd would take the networks.
 policy=/usr/sbin/policy-rc.d
 policy_text="# Written by Skein's scripts/setup.sh while it installs packages"
-# A run that was killed leaves it behind, and no package could start its daemon any more.
-if [ "$(id -u)" = 0 ] && grep -qsxF "$policy_text" "$policy"; then rm "$policy"; fi
+# A run that was killed leaves it behind, and no package could start its daemon any more. One that goes on has it locked.
+if [ "$(id -u)" = 0 ] && grep -qsxF "$policy_text" "$policy"; then flock --nonblock -E 0 "$policy" rm "$policy"; fi
 # In a subshell, whose end removes the policy.
 install_packages() (
   if [ ! -e "$policy" ]; then
@@ -151,6 +152,7 @@ install_packages() (
     trap 'exit 1' HUP INT TERM
     printf '#!/bin/sh\n%s\nexit 101\n' "$policy_text" >"$policy"
     chmod 0755 "$policy"
+    exec 9<"$policy" && flock 9
   fi
   # Without "exit", dash skips the traps if a signal arrives here.
   DEBIAN_FRONTEND=noninteractive DEBCONF_NOWARNINGS=yes apt-get install -y -qq --no-install-recommends "$@" >/dev/null || exit
@@ -158,7 +160,7 @@ install_packages() (
 
 apt_version() { LC_ALL=C apt-cache policy "$1" 2>/dev/null | sed -n 's/^  Candidate: \([^(]\)/\1/p'; }
 if [ -n "$missing" ]; then
-  if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then apt-get update -qq; fi
+  if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then when_apt_is_free apt-get update -qq; fi
   wanted="$(printf '%s\n' $missing | sort -u)"
   missing=""
   for package in $wanted; do
@@ -178,8 +180,10 @@ if [ -n "$missing" ]; then
     exit 1
   fi
   echo "skein setup: installing Debian packages:$missing"
+  # This waits without the policy, which would also keep the other apt from starting daemons.
+  when_apt_is_free apt-get check -qq
   # shellcheck disable=SC2086 # a list of package names
-  install_packages $missing
+  when_apt_is_free install_packages $missing
   # Skein and its tests start these programs themselves. Debian's services would start with the next boot.
   for service in etcd prometheus postgresql keepalived haproxy avahi-daemon ssh; do
     case "$missing" in
@@ -238,9 +242,9 @@ if [ -n "${is_long:-}" ]; then
   if [ ! -e "$downloads" ]; then
     echo "skein setup: downloading firewalld and needrestart to $downloads"
     mkdir -p "$downloads.new/partial"
-    apt-get update -qq
-    apt-get install -y -qq --download-only --reinstall --no-install-recommends -o Dir::Cache::archives="$downloads.new" \
-      -o APT::Sandbox::User=root firewalld needrestart >/dev/null
+    when_apt_is_free apt-get update -qq
+    when_apt_is_free apt-get install -y -qq --download-only --reinstall --no-install-recommends \
+      -o Dir::Cache::archives="$downloads.new" -o APT::Sandbox::User=root firewalld needrestart >/dev/null
     mv "$downloads.new" "$downloads"
   fi
   sh e2e/vm/stock-kernel.sh
