@@ -18,7 +18,8 @@ export const everything: Area = {
   sources: [
     ...skein('base/ daemon/ lab/ main.ts'),
     ...words(`package-lock.json packages/skein/package.json packages/skein/bin/ packages/skein/proto/ packaging/entry.ts
-      scripts/build.ts scripts/bpf/compile.ts scripts/setup.sh scripts/debian-archive.sh scripts/test/seed-properties.ts`),
+      scripts/build.ts scripts/bpf/compile.ts scripts/setup.sh scripts/apt-lock.sh scripts/debian-archive.sh
+      scripts/test/seed-properties.ts`),
   ],
   tests: [],
 };
@@ -179,7 +180,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: [...words('packaging/ package.json LICENSE scripts/prepare.sh'), ...skein('cli/commands/cluster/')],
     tests:
       words(`core/laptop dockerd/beside-dockerd quick/signed-packages upgrade/bigger-disk upgrade/neighbours upgrade/package
-      vm/cluster vm/debian vm/migration vm/power- vm/systems vm/tutorial`),
+      upgrade/refused-configuration vm/cluster vm/debian vm/migration vm/power- vm/systems vm/tutorial`),
   },
   // Only scripts name these files.
   machines: {

@@ -57,6 +57,22 @@ export async function packageOn(
   return encoded ? await readPackage(`${server.name}:${path}`, Buffer.from(encoded, 'base64')) : undefined;
 }
 
+/**
+ * Lets an uploaded package's daemon check the host's configuration, with the flags of the running one. The package's postinst
+ * does so, too, but only when other hosts may have the new version already.
+ */
+export async function checkConfiguration(server: Server, deb: Package): Promise<void> {
+  // /var and /tmp may be mounted with noexec.
+  const unpacked = '/usr/lib/skein-check';
+  const script = `
+rm -rf ${unpacked}
+trap 'rm -rf ${unpacked}' EXIT
+dpkg-deb --extract ${shellWord(pathOf(deb))} ${unpacked}
+pid=$(systemctl show --property MainPID --value skein.service)
+{ [ "$pid" = 0 ] || sed -z '1,/^daemon$/d' "/proc/$pid/cmdline"; } | xargs -0 ${unpacked}/usr/lib/skein/bin/skein daemon --validate`;
+  await server.run(script, installSeconds * 1000);
+}
+
 /** A new server runs apt by itself at first. `apt-get update` does not wait for it. If a source fails, the installation decides. */
 const updateLists = `
 if command -v cloud-init; then

@@ -12,7 +12,7 @@ import { saveBackup } from '../swarm/backup.ts';
 import { packageObstacles } from './checks.ts';
 import { Daemon } from './daemon.ts';
 import type { Package } from './deb.ts';
-import { install, packageDirectory } from './install.ts';
+import { checkConfiguration, install, packageDirectory } from './install.ts';
 import type { JoinOptions } from './join.ts';
 import { nodeOf, readSwarm } from './join-plan.ts';
 import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
@@ -86,6 +86,13 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     await manager.ask((client) => saveBackup({ client, out }, backup), backupMs);
     const lines = new HostLines(context);
     await allOf(due.map(({ server, deb }) => lines.upload(server, deb)));
+    out.write('Checking the configuration with the new version\n');
+    await allOf(due.map(({ server, deb }) => checkConfiguration(server, deb))).catch((cause: unknown) => {
+      if (!(cause instanceof CommandError)) throw cause;
+      throw new CommandError(`${cause.message}\nSkein ${version} would not start, so nothing was installed.`, 1, {
+        cause,
+      });
+    });
     for (const member of due) {
       // The word of another manager shows that the node is really back.
       const witness = members.find((each) => each !== member && isManager(each.node)) ?? member;
