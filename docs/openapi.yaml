@@ -1711,31 +1711,31 @@ components:
             required:
               - Node
               - NodeID
-              - Images
-              - Containers
-              - Volumes
-              - Logs
               - BuildCache
-              - Size
+              - Containers
               - Free
+              - Images
+              - Logs
+              - Size
+              - Volumes
             properties:
               Node:
                 type: string
               NodeID:
                 type: string
-              Images:
+              BuildCache:
                 type: number
               Containers:
                 type: number
-              Volumes:
+              Free:
+                type: number
+              Images:
                 type: number
               Logs:
                 type: number
-              BuildCache:
-                type: number
               Size:
                 type: number
-              Free:
+              Volumes:
                 type: number
         Failures:
           description: Names each node that could not be asked.
@@ -3485,13 +3485,19 @@ components:
       description: "Event `flows` of `GET /skein/live`: all flows of the last minute at first, then those that have changed. Without removed services."
       type: object
       required:
-        - missing
-        - other
         - seconds
+        - other
+        - missing
         - complete
         - flows
         - gone
       properties:
+        seconds:
+          description: Length of the window. It is shorter than requested if the daemon has started since.
+          type: number
+        other:
+          description: Traffic of pairs beyond the limits. It has no row of its own.
+          $ref: "#/components/schemas/Volume"
         missing:
           description: Nodes whose counters are missing, and why.
           type: array
@@ -3505,12 +3511,6 @@ components:
                 type: string
               reason:
                 type: string
-        other:
-          description: Traffic of pairs beyond the limits. It has no row of its own.
-          $ref: "#/components/schemas/Volume"
-        seconds:
-          description: Length of the window. It is shorter than requested if the daemon has started since.
-          type: number
         denials:
           description: The most frequent connections that policy rules denied or would deny. Absent if there are none.
           type: array
@@ -3879,15 +3879,15 @@ components:
           items:
             type: object
             required:
-              - port
               - protocol
+              - port
               - publisher
               - rule
             properties:
-              port:
-                type: number
               protocol:
                 type: string
+              port:
+                type: number
               publisher:
                 description: The service or container that publishes it.
                 type: string
@@ -4803,22 +4803,11 @@ components:
         usage:
           type: object
           required:
-            - memory
             - cpu
+            - memory
             - disks
             - dataRoot
           properties:
-            memory:
-              description: Bytes. `available` includes caches that the kernel can drop.
-              type: object
-              required:
-                - total
-                - available
-              properties:
-                total:
-                  type: number
-                available:
-                  type: number
             cpu:
               type: object
               required:
@@ -4836,6 +4825,17 @@ components:
                   anyOf:
                     - type: "null"
                     - type: number
+            memory:
+              description: Bytes. `available` includes caches that the kernel can drop.
+              type: object
+              required:
+                - total
+                - available
+              properties:
+                total:
+                  type: number
+                available:
+                  type: number
             disks:
               description: Disks that fail or hang are missing.
               type: array

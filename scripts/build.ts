@@ -175,7 +175,7 @@ async function bundleDashboard(): Promise<string[]> {
 function emitPackage(name: string): void {
   const directory = join(root, 'packages', name);
   rmSync(join(directory, 'dist'), { recursive: true, force: true });
-  execFileSync(join(root, 'node_modules/typescript-native/bin/tsc'), ['-p', join(directory, 'tsconfig.build.json')], {
+  execFileSync(join(root, 'node_modules/typescript/bin/tsc'), ['-p', join(directory, 'tsconfig.build.json')], {
     stdio: 'inherit',
   });
   const generated = 'networkdb/gen';

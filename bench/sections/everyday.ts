@@ -14,7 +14,7 @@ const checkout = join(import.meta.dirname, '../..');
 /** Real files: programs, and many small sources. Each folder becomes a layer. */
 const layers = [
   dirname(process.execPath),
-  join(checkout, 'node_modules/typescript'),
+  join(checkout, 'node_modules/@typescript'),
   '/usr/include',
   join(checkout, 'packages/skein/src'),
   '/usr/share/perl',

@@ -1,6 +1,6 @@
 /** Converts the types that a module exports to the JSON Schemas of their values as JSON. */
-import { basename, dirname } from 'node:path';
-import ts from 'typescript';
+import { basename, dirname, join } from 'node:path';
+import * as ts from 'typescript/sync';
 
 export type Schema = Record<string, unknown>;
 
@@ -8,27 +8,24 @@ export const reference = (name: string): Schema => ({ $ref: `#/components/schema
 
 /** @returns a schema for each export, and for each named type that they use. @throws Error for a type without a JSON form. */
 export function schemasOfModule(file: string): Record<string, Schema> {
-  const configFile = ts.findConfigFile(dirname(file), ts.sys.fileExists) ?? '';
-  const { config } = ts.readConfigFile(configFile, ts.sys.readFile);
-  const { options } = ts.convertCompilerOptionsFromJson(config.compilerOptions, dirname(configFile));
-  const program = ts.createProgram([file], options);
-  const checker = program.getTypeChecker();
-  const source = program.getSourceFile(file);
-  const module = source && checker.getSymbolAtLocation(source);
+  using api = new ts.API();
+  const { options } = api.parseConfigFile(join(import.meta.dirname, '../../tsconfig.json'));
+  const { checker } = api.createProgram([file], options).getProject();
+  const module = checker.getSymbolOfSourceFile(file);
   if (module === undefined) throw new Error(`${file} is not a module`);
   const converter = new Converter(checker);
   // By name, so that the order of the imports does not decide which of two types gets a prefix.
-  for (const symbol of checker.getExportsOfModule(module).sort((a, b) => (a.name < b.name ? -1 : 1)))
+  for (const symbol of checker.getExportsOfModule(module).toSorted((a, b) => (a.name < b.name ? -1 : 1)))
     converter.define(symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol);
   return converter.schemas();
 }
 
 class Converter {
-  readonly #checker: ts.TypeChecker;
+  readonly #checker: ts.Checker;
   readonly #names = new Map<ts.Symbol, string>();
   readonly #schemas = new Map<string, Schema>();
 
-  constructor(checker: ts.TypeChecker) {
+  constructor(checker: ts.Checker) {
     this.#checker = checker;
   }
 
@@ -40,7 +37,7 @@ class Converter {
   define(symbol: ts.Symbol): string {
     const known = this.#names.get(symbol);
     if (known !== undefined) return known;
-    const folder = basename(dirname(symbol.declarations?.[0]?.getSourceFile().fileName ?? ''));
+    const folder = basename(dirname(symbol.declarations[0]?.resolve()?.getSourceFile().fileName ?? ''));
     const prefixed = folder.replace(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase()) + symbol.name;
     const name = [symbol.name, prefixed].find((each) => ![...this.#names.values()].includes(each));
     if (name === undefined) throw new Error(`several types are named ${prefixed}: rename one`);
@@ -50,17 +47,17 @@ class Converter {
   }
 
   #convert(type: ts.Type): Schema {
-    const symbol = type.aliasSymbol ?? (type.isClassOrInterface() ? type.symbol : undefined);
-    const isNamed = symbol !== undefined && type.aliasTypeArguments === undefined;
+    const symbol = type.getAliasSymbol() ?? (type.isClassOrInterface() ? type.getSymbol() : undefined);
+    const isNamed = symbol !== undefined && type.getAliasTypeArguments().length === 0;
     return isNamed ? reference(this.define(symbol)) : this.#expand(type);
   }
 
   #expand(type: ts.Type): Schema {
     const checker = this.#checker;
     if (type.flags & ts.TypeFlags.Boolean) return { type: 'boolean' };
-    if (type.isUnion()) return this.#union(type.types);
-    if (type.isStringLiteral() || type.isNumberLiteral()) return { const: type.value };
-    if (type.flags & ts.TypeFlags.BooleanLiteral) return { const: type === checker.getTrueType() };
+    if (type.isUnionType()) return this.#union(type.getTypes());
+    if (type.isStringLiteralType() || type.isNumberLiteralType()) return { const: type.value };
+    if (type.isBooleanLiteralType()) return { const: type.value };
     if (type.flags & ts.TypeFlags.StringLike) return { type: 'string' };
     if (type.flags & ts.TypeFlags.Number) return { type: 'number' };
     if (type.flags & ts.TypeFlags.BigInt) return { type: 'integer' };
@@ -76,14 +73,11 @@ class Converter {
   }
 
   #union(all: readonly ts.Type[]): Schema {
-    const checker = this.#checker;
     const types = all.filter((type) => !(type.flags & ts.TypeFlags.Undefined));
-    const isBoolean = types.includes(checker.getTrueType()) && types.includes(checker.getFalseType());
+    const isBoolean = types.filter((type) => type.isBooleanLiteralType()).length === 2;
     // The compiler orders a union by when it first saw each member, which unrelated changes affect.
-    const words = types.flatMap((type) => (type.isStringLiteral() ? [type.value] : [])).sort();
-    const others = types.filter(
-      (type) => !type.isStringLiteral() && !(isBoolean && type.flags & ts.TypeFlags.BooleanLiteral),
-    );
+    const words = types.flatMap((type) => (type.isStringLiteralType() ? [type.value] : [])).sort();
+    const others = types.filter((type) => !type.isStringLiteralType() && !(isBoolean && type.isBooleanLiteralType()));
     const members = [
       ...(words.length > 0 ? [{ type: 'string', enum: words }] : []),
       ...(isBoolean ? [{ type: 'boolean' }] : []),
@@ -100,7 +94,7 @@ class Converter {
     for (const symbol of type.getProperties()) {
       const value = this.#checker.getTypeOfSymbol(symbol);
       // JSON leaves out a member that is undefined.
-      const members = value.isUnion() ? value.types : [value];
+      const members = value.isUnionType() ? value.getTypes() : [value];
       const defined = members.filter((member) => !(member.flags & ts.TypeFlags.Undefined));
       if (defined.length === 0) continue;
       properties[symbol.name] = this.#described(symbol, this.#convert(value));
@@ -110,7 +104,7 @@ class Converter {
   }
 
   #described(symbol: ts.Symbol, schema: Schema): Schema {
-    const description = ts.displayPartsToString(symbol.getDocumentationComment(this.#checker)).replace(/\s+/g, ' ');
+    const description = symbol.getDocumentationComment(this.#checker).replace(/\s+/g, ' ');
     return description === '' ? schema : { description, ...schema };
   }
 }

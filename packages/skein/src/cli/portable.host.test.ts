@@ -1,9 +1,7 @@
 /** The client as npm installs it on another system. Only the name of the system is faked. */
 import assert from 'node:assert/strict';
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -18,10 +16,7 @@ after(() => rmSync(home, { recursive: true }));
 
 const preload = (code: string): string => `--import=data:text/javascript,${encodeURIComponent(code)}`;
 const system = (name: string): string => preload(`Object.defineProperty(process, 'platform', { value: '${name}' })`);
-/** It ends its effect on the Node that it starts. */
-const oldNode = preload(
-  `Object.defineProperty(process.versions, 'node', { value: '18.20.4' }); delete process.execve; delete process.env.NODE_OPTIONS`,
-);
+const oldNode = preload(`Object.defineProperty(process.versions, 'node', { value: '18.20.4' })`);
 
 before(() => {
   mkdirSync(programs);
@@ -81,9 +76,9 @@ test('on Windows, a stack file is read, and a context leads to ssh', () => {
   assert.match(skein(windows, '--context', 'far', 'service', 'ls'), /^1 .*status 255: a: skein system dial-stdio/);
 });
 
-test('elsewhere than on Linux, the daemon and an old Node get an explanation', () => {
+test('an old Node gets an explanation, and so does the daemon elsewhere than on Linux', () => {
   assert.match(skein(system('darwin'), 'daemon'), /^1 skein daemon acts on this machine, and needs Linux/);
-  assert.match(skein(`${system('darwin')} ${oldNode}`, 'ps'), /^1 skein: needs Node 26 or newer, found 18\.20\.4/);
+  assert.match(skein(oldNode, 'ps'), /^1 skein: needs Node 26 or newer, found 18\.20\.4/);
 });
 
 test("on Linux, the daemon's command replaces the launcher, with the flags for Node", () => {
@@ -93,15 +88,4 @@ test("on Linux, the daemon's command replaces the launcher, with the flags for N
     encoding: 'utf8',
   });
   assert.match(stdout, new RegExp(`^${pid} .*--max-semi-space-size`, 'm'));
-});
-
-test('on Linux, an old Node starts the newer one, and passes on signals and the exit code', async () => {
-  const socket = join(home, 'silent.sock');
-  await using server = createServer().listen(socket);
-  const env = { PATH: `${programs}:${process.env.PATH}`, HOME: home, NODE_OPTIONS: oldNode };
-  const child = spawn(launcher, ['-H', `unix://${socket}`, 'service', 'ls'], { env, stdio: 'ignore' });
-  await once(server, 'request');
-  assert.match(readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8'), /^\d+ $/);
-  child.kill('SIGTERM');
-  assert.deepEqual(await once(child, 'exit'), [143, null]);
 });

@@ -1,8 +1,9 @@
 /** The files of etcd's write-ahead log: records in frames, with a running checksum. */
+
 import { closeSync, openSync, readSync } from 'node:fs';
+import { crc32c } from 'node:zlib';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
-import castagnoli from 'crc-32/crc32c.js';
 import { type LogRecord, LogRecord_Type, LogRecordSchema } from './gen/raft_pb.js';
 
 /** A frame begins with the record's length in seven bytes, and one byte for its padding. It ends at a multiple of eight. */
@@ -13,8 +14,6 @@ const maxRecordBytes = 32 * 1024 * 1024;
 const sectorBytes = 512;
 const dataField = 3;
 const zeros = Buffer.alloc(1024 * 1024);
-
-export const crc32c = (data: Uint8Array, previous = 0): number => castagnoli.buf(data, previous | 0) >>> 0;
 
 const paddingOf = (length: number): number => -length & 7;
 const isZero = (bytes: Buffer): boolean => bytes.equals(zeros.subarray(0, bytes.length));

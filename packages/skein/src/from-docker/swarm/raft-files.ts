@@ -1,7 +1,9 @@
 /** The directory `raft` of a Docker manager: its last snapshot, and the log of later changes. */
+
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { crc32c } from 'node:zlib';
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { errorText, SkeinError } from '../../base/index.ts';
 import { makeDirectoryDurably, namesIn, writeDurablySync } from '../../base/state/index.ts';
@@ -17,7 +19,7 @@ import {
   SnapshotMarkSchema,
   SnapshotSchema,
 } from './gen/raft_pb.js';
-import { crc32c, encodeLogFile, LogFile } from './log-file.ts';
+import { encodeLogFile, LogFile } from './log-file.ts';
 import { Replay } from './replay.ts';
 import type { SwarmMember } from './state.ts';
 

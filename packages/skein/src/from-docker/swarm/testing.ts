@@ -1,6 +1,8 @@
 /** Writes raft logs for tests. The product never imports it. */
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { crc32c } from 'node:zlib';
 import { fromBinary } from '@bufbuild/protobuf';
 import { SecretSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { seal } from './envelope.ts';
@@ -15,7 +17,7 @@ import {
   MemberChange_Kind,
   MemberChangeSchema,
 } from './gen/raft_pb.js';
-import { crc32c, encodeLogFile } from './log-file.ts';
+import { encodeLogFile } from './log-file.ts';
 import { encode, fileName, logDirectory } from './raft-files.ts';
 import type { Replay } from './replay.ts';
 

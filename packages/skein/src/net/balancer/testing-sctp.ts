@@ -1,6 +1,8 @@
 /** Sends SCTP INIT packets (RFC 9260 section 3.3.2) over raw sockets, because many kernels lack SCTP sockets. */
+
 import { closeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { crc32c } from 'node:zlib';
 import { hasCode, type NetworkNamespace } from '@skein/netlink';
 import { connect, receive, send, socket } from '../../../../netlink/src/kernel/libc.ts';
 import { inetAddress } from '../../../../netlink/src/kernel/sockaddr.ts';
@@ -8,17 +10,7 @@ import { inetAddress } from '../../../../netlink/src/kernel/sockaddr.ts';
 const AF_INET = 2;
 const SOCK_RAW_NONBLOCK = 0x803;
 const IPPROTO_SCTP = 132;
-const CASTAGNOLI = 0x82f63b78;
 const [headerLength, chunkLength] = [12, 20];
-
-function crc32c(bytes: Uint8Array): number {
-  let crc = 0xffffffff;
-  for (const byte of bytes) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CASTAGNOLI : 0);
-  }
-  return ~crc >>> 0;
-}
 
 function init(sourcePort: number, destinationPort: number): Buffer {
   const packet = Buffer.alloc(headerLength + chunkLength);
