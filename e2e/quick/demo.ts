@@ -2,6 +2,7 @@
  * `npm run demo`: the story on two hosts in namespaces. It prints each command with its real output, then the path of
  * one ping with the frames that were captured on it.
  */
+import { styleText } from 'node:util';
 import { injectFault, removeFault } from '../../packages/skein/src/lab/index.ts';
 import { Capture } from '../support/capture.ts';
 import { Cluster } from '../support/cluster.ts';
@@ -9,7 +10,7 @@ import { describeFrame, type Frame } from '../support/frames.ts';
 import { startOutsideServer } from '../support/outside.ts';
 import { playStory, type Step, type Story } from './story.ts';
 
-const bold = (text: string): string => (process.stdout.isTTY ? `\x1b[1m${text}\x1b[0m` : text);
+const bold = (text: string): string => styleText('bold', text);
 
 function printStep({ host, words, stdout, stderr }: Step): void {
   const command = words.map((word) => (/[\s{}*$]/.test(word) ? `'${word}'` : word)).join(' ');

@@ -97,12 +97,7 @@ function pattern(lines: readonly string[]): RegExp {
       ? '[\\s\\S]*'
       : line
           .split('…')
-          .map((part) =>
-            part
-              .trim()
-              .replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
-              .replace(/\s+/g, '\\s+'),
-          )
+          .map((part) => part.trim().split(/\s+/).map(RegExp.escape).join('\\s+'))
           .join('\\s*.*'),
   );
   return new RegExp(`^\\s*${escaped.join('\\s*')}\\s*$`);

@@ -1,5 +1,7 @@
 /** The filters of all prune endpoints: `label`, `label!` and `until`. */
+
 import { type ErrorCode, type EventBus, errorText, type Logger, parseDuration, SkeinError } from '../base/index.ts';
+import { parseDate } from '../base/time/timestamps.ts';
 import type { Filters } from '../runtime/container/types.ts';
 import { invalid } from './errors.ts';
 import { matchesLabels } from './filters.ts';
@@ -44,9 +46,7 @@ export function untilOf(filters: Filters): number | undefined {
   if (more.length > 0) throw invalid('more than one until filter specified');
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000;
   if (/^(?:\d+(?:\.\d+)?(?:ms|s|m|h))+$/.test(text)) return Date.now() - parseDuration(text) / 1e6;
-  const date = Date.parse(text);
-  if (Number.isNaN(date)) throw invalid(`failed to parse value as time or duration: "${text}"`);
-  return date;
+  return Number(parseDate(text) / 1_000_000n);
 }
 
 /** @param created milliseconds since the epoch. */

@@ -16,7 +16,7 @@ export async function checkSite(
   if (spec.annotations?.labels[skeinLabels.https.key] === undefined) return [];
   const [{ certificate, snippet }, present] = engine.swarm
     .control()
-    .store.view((tx) => [readSite(tx, spec), readSite(tx, before)] as const);
+    .store.view((tx) => [readSite(tx, spec, [before]), readSite(tx, before)] as const);
   const warnings = snippet && snippet !== present.snippet ? await checkSnippet(engine, snippet, signal) : [];
   if (certificate?.lacksIssuer && certificate.pem !== present.certificate?.pem)
     warnings.push(

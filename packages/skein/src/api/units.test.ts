@@ -45,4 +45,5 @@ it('parses times as seconds, fractional seconds and RFC 3339', () => {
   assert.equal(timestampParameter('-5'), 0n);
   assert.equal(timestampParameter('1.1234567891'), 1_123_456_789n);
   assert.equal(timestampParameter('yesterday'), 'invalid');
+  assert.equal(timestampParameter('2027-02-31T00:00:00Z'), 'invalid');
 });

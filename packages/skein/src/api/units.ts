@@ -1,3 +1,6 @@
+import { SkeinError } from '../base/index.ts';
+import { parseDate } from '../base/time/timestamps.ts';
+
 /** Go's clients send this for a time that is not set: the year 1, in seconds. */
 const zeroTime = '-62135596800';
 
@@ -10,6 +13,10 @@ export function timestampParameter(text: string | null): bigint | 'invalid' | un
   const [, seconds, decimals = ''] = /^(-?\d+)(?:\.(\d{1,9})\d*)?$/.exec(text) ?? [];
   if (seconds?.startsWith('-')) return seconds === zeroTime ? undefined : 0n;
   if (seconds !== undefined) return BigInt(seconds) * 1_000_000_000n + BigInt(decimals.padEnd(9, '0'));
-  const milliseconds = Date.parse(text);
-  return Number.isNaN(milliseconds) ? 'invalid' : BigInt(milliseconds) * 1_000_000n;
+  try {
+    return parseDate(text);
+  } catch (error) {
+    if (error instanceof SkeinError) return 'invalid';
+    throw error;
+  }
 }

@@ -1,7 +1,7 @@
 /** The process's standard output, whose failures must not look like success. */
 import { fstatSync, writeFileSync } from 'node:fs';
-import { constants } from 'node:os';
 import { Writable } from 'node:stream';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { program } from './program.ts';
 
 /** Commands that only print, and for long. Their readers may leave when they have enough: `skein logs web | head`. */
@@ -16,7 +16,7 @@ export function standardOutput(command: () => string): Writable {
       process.exit(1);
     }
     // A command that has printed its result is about to set its exit code. Any other is cut short, as by SIGPIPE.
-    const cutShort = printing.has(command()) ? 0 : 128 + constants.signals.SIGPIPE;
+    const cutShort = printing.has(command()) ? 0 : convertProcessSignalToExitCode('SIGPIPE');
     setImmediate(() => process.exit(process.exitCode ?? cutShort));
   });
 }

@@ -283,3 +283,9 @@ test('any text survives quoting, and no text crashes the parsers', async () => {
     { numRuns: 500 },
   );
 });
+
+test('an env file may end its lines with CRLF', () => {
+  const file = 'A=1\nB\nC="x\ny"\n# note\nD=\nE=2 # note\n'.replaceAll('\n', '\r\n');
+  const values = parseDotenv(file, (name) => (name === 'B' ? 'b' : undefined), assert.fail);
+  assert.deepEqual(Object.fromEntries(values), { A: '1', B: 'b', C: 'x\ny', D: '', E: '2' });
+});

@@ -3,7 +3,7 @@
 import type { TcpListener } from '../api/index.ts';
 import { errorText, invalid } from '../base/index.ts';
 import { inputLimits, readLimited } from '../base/input/limited.ts';
-import { exactText } from '../base/text/text-file.ts';
+import { decodeText } from '../base/text/text-file.ts';
 import type { Settings } from './configuration/index.ts';
 
 /** Where the API listens. */
@@ -66,9 +66,9 @@ function tlsOf(settings: Settings): TcpListener['tls'] {
     const path = settings[key];
     if (path === undefined) throw invalid(`TLS needs ${key}: give the path of a PEM file`);
     try {
-      return exactText(readLimited(path, inputLimits.settings));
+      return decodeText(readLimited(path, inputLimits.settings));
     } catch (cause) {
-      throw invalid(`${key}: ${errorText(cause)}`, cause);
+      throw invalid(`${key}: ${path}: ${errorText(cause)}`, cause);
     }
   };
   return { cert: read('tlscert'), key: read('tlskey'), ...(settings.tlsverify && { ca: read('tlscacert') }) };

@@ -4,6 +4,7 @@ import { accessSync, constants } from 'node:fs';
 import type { EngineSettings } from '../api/index.ts';
 import { errorText, invalid } from '../base/index.ts';
 import { inputLimits, readLimited } from '../base/input/limited.ts';
+import { decodeText } from '../base/text/text-file.ts';
 import { type ContainerDefaults, checkLogConfig, type RegistrySettings } from '../runtime/container/index.ts';
 import { parseGenericResource } from '../tasks/executor/index.ts';
 import type { Settings } from './configuration/index.ts';
@@ -65,7 +66,7 @@ function seccompOption(profile: string): string[] {
   if (profile === ownProfile) return [];
   if (profile === 'unconfined') return ['seccomp=unconfined'];
   try {
-    return [`seccomp=${JSON.stringify(JSON.parse(String(readLimited(profile, inputLimits.settings))))}`];
+    return [`seccomp=${JSON.stringify(JSON.parse(decodeText(readLimited(profile, inputLimits.settings))))}`];
   } catch (cause) {
     throw invalid(`seccomp-profile: ${profile}: ${errorText(cause)}`, cause);
   }

@@ -1,7 +1,14 @@
 /** Converters for single values: Docker's JSON ↔ the field of a swarmkit message. */
+
 import { create } from '@bufbuild/protobuf';
 import { type Duration, DurationSchema, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import type { Int64 } from '../../base/engine-api/index.ts';
+import {
+  formatTime as formatNanoseconds,
+  parseTime,
+  splitSeconds,
+  timestampNanoseconds,
+} from '../../base/time/timestamps.ts';
 import { invalid } from '../errors.ts';
 import { isObject, typeError } from '../json.ts';
 
@@ -97,22 +104,18 @@ export const zeroTime = '0001-01-01T00:00:00Z';
 export const time: Value<Timestamp, string> = {
   encode: formatTime,
   decode: (json, path) => {
-    const match = /^(.*:\d{2})(?:\.(\d{1,9}))?(Z|[-+]\d{2}:\d{2})$/.exec(text.decode(json, path));
-    const milliseconds = match === null ? Number.NaN : Date.parse(`${match[1]}${match[3]}`);
-    if (Number.isNaN(milliseconds)) throw invalid(`parsing time "${json}" as RFC 3339`);
-    return create(TimestampSchema, {
-      seconds: BigInt(milliseconds / 1000),
-      nanos: Number((match?.[2] ?? '').padEnd(9, '0')),
-    });
+    const given = text.decode(json, path);
+    try {
+      return create(TimestampSchema, splitSeconds(parseTime(given)));
+    } catch (cause) {
+      throw invalid(`parsing time "${given}" as RFC 3339`, cause);
+    }
   },
   isZero: () => false,
 };
 
 export function formatTime(value: Timestamp | undefined): string {
-  if (value === undefined) return zeroTime;
-  const seconds = new Date(Number(value.seconds) * 1000).toISOString().slice(0, 'YYYY-MM-DDTHH:MM:SS'.length);
-  const fraction = value.nanos.toString().padStart(9, '0').replace(/0+$/, '');
-  return `${seconds}${fraction === '' ? '' : `.${fraction}`}Z`;
+  return value === undefined ? zeroTime : formatNanoseconds(timestampNanoseconds(value));
 }
 
 /** bytes ↔ base64, as Go encodes []byte. */

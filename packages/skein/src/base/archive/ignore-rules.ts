@@ -12,7 +12,7 @@ interface Rule {
 
 /** @throws SkeinError InvalidArgument. */
 function parseRules(text: string): Rule[] {
-  const lines = text.replace(/^\uFEFF/, '').split(/\r\n?|\n/);
+  const lines = text.split(/\r\n?|\n/);
   return lines.flatMap((line, index) => {
     if (line.startsWith('#') || line.trim() === '') return [];
     const isException = line.trim().startsWith('!');

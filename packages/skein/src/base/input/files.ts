@@ -3,7 +3,7 @@ import { addAbortSignal, type Readable } from 'node:stream';
 import { getSystemErrorMessage } from 'node:util';
 import { CommandError } from '../command-error.ts';
 import { invalid, SkeinError } from '../errors.ts';
-import { decodeText, exactText } from '../text/text-file.ts';
+import { decodeText } from '../text/text-file.ts';
 import { type InputLimit, inputLimits, readLimited, readLimitedStream, TooLarge } from './limited.ts';
 
 /** Takes a line for the user. */
@@ -12,9 +12,9 @@ export type Warn = (line: string) => void;
 export const fileWarning = (name: string, message: string): string => `WARNING: ${name}: ${message}`;
 
 /** @throws CommandError */
-export function textOf(name: string, bytes: Buffer, warn: Warn): string {
+export function textOf(name: string, bytes: Buffer): string {
   try {
-    return decodeText(bytes, (message) => warn(fileWarning(name, message)));
+    return decodeText(bytes);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     throw new CommandError(`${name}: ${error.message}`, 1, { cause: error });
@@ -34,11 +34,10 @@ export function readBytes(path: string, limit: InputLimit): Buffer {
 }
 
 /** @throws CommandError */
-export const readTextFile = (path: string, warn: Warn, limit = inputLimits.project): string =>
-  textOf(path, readBytes(path, limit), warn);
+export const readTextFile = (path: string, limit = inputLimits.project): string => textOf(path, readBytes(path, limit));
 
 /** Reads settings, keys and certificates. @throws CommandError */
-export const readSettingsFile = (path: string): string => readTextFile(path, () => {}, inputLimits.settings);
+export const readSettingsFile = (path: string): string => readTextFile(path, inputLimits.settings);
 
 /** @throws TooLarge */
 export async function readStandardInput(
@@ -48,10 +47,19 @@ export async function readStandardInput(
   return await readLimitedStream('standard input', addAbortSignal(signal, stdin), limit);
 }
 
+/** Reads an environment file of either syntax. @throws CommandError */
+export function readEnvironmentText(path: string): string {
+  const text = readTextFile(path);
+  // Docker's grammars would read the whole file as one variable.
+  if (text.trimEnd().includes('\r') && !text.trimEnd().includes('\n'))
+    throw new CommandError(`${path}: the lines end with CR alone: save the file with LF or CRLF`);
+  return text;
+}
+
 /** @returns the entries of an environment file, without comments: `NAME=value` or just a name. */
-export function readEnvironmentFile(path: string, warn: Warn): string[] {
-  return readTextFile(path, warn)
-    .split('\n')
+export function readEnvironmentFile(path: string): string[] {
+  return readEnvironmentText(path)
+    .split(/\r?\n|\r$/)
     .map((line) => line.trimStart())
     .filter((line) => line !== '' && !line.startsWith('#'))
     .map((line) => {
@@ -65,7 +73,7 @@ export function readEnvironmentFile(path: string, warn: Warn): string[] {
 /** Reads a Dockerfile or a `.dockerignore`. @param name for errors. @throws an error of the file system, too. */
 export function readRecipe(path: string, name = path): string {
   try {
-    return exactText(readLimited(path, inputLimits.recipe));
+    return decodeText(readLimited(path, inputLimits.recipe));
   } catch (error) {
     throw error instanceof SkeinError ? invalid(`${name}: ${error.message}`, error) : error;
   }

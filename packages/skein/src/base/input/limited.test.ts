@@ -22,7 +22,7 @@ test('a file of the largest size is read whole, and a larger one is refused with
     const message = `${path} is too large (${size} bytes): secret data must be less than 512000 bytes: put larger data into a volume or an image`;
     assert.throws(() => readBytes(path, secret), { message });
   }
-  assert.throws(() => readEnvironmentFile(path, assert.fail), /too large \(68719476736 bytes\).* is 64MiB/);
+  assert.throws(() => readEnvironmentFile(path), /too large \(68719476736 bytes\).* is 64MiB/);
 });
 
 test('a file without a size is read up to the limit', () => {

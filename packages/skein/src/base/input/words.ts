@@ -29,12 +29,15 @@ export function capability(text: string): string {
   return name === 'ALL' || name === 'RESET' || name.startsWith('CAP_') ? name : `CAP_${name}`;
 }
 
-/** Splits a command into arguments, with quotes and backslashes as in a shell. */
+/** Splits a command into arguments, with quotes and backslashes as in a shell. @throws CommandError if one stays open. */
 export function splitWords(text: string): string[] {
-  const words = text.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^\s"'\\])+/g) ?? [];
-  return words.map((word) =>
-    word.replace(/"((?:\\.|[^"\\])*)"|'([^']*)'|\\(.)/g, (_all, double, single, escaped) =>
-      double !== undefined ? double.replace(/\\(["\\$`])/g, '$1') : (single ?? escaped),
+  const word = /(?:"(?:\\.|[^"\\])*"|'[^']*'|\\[^\n]|[^\s"'\\])+/gs;
+  const [open] = text.replace(word, '').replaceAll('\\\n', '').trim();
+  if (open === '\\') throw new CommandError('EOF found after escape character: remove the last \\, or write \\\\');
+  if (open) throw new CommandError(`EOF found when expecting closing quote: close the ${open}, or write \\${open}`);
+  return (text.match(word) ?? []).map((each) =>
+    each.replace(/"((?:\\.|[^"\\])*)"|'([^']*)'|\\(.)/gs, (_all, double, single, escaped) =>
+      double !== undefined ? double.replace(/\\(["\\$`\n])/g, '$1') : (single ?? escaped),
     ),
   );
 }

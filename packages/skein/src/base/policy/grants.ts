@@ -26,7 +26,7 @@ export const checksVolume = (labels: Labels | undefined, name: string): boolean 
     new RegExp(
       `^${source
         .split(/\{\{.*?\}\}/)
-        .map((part) => part.replace(/\W/g, '\\$&'))
+        .map((part) => RegExp.escape(part))
         .join('.+')}$`,
     ).test(name),
   );

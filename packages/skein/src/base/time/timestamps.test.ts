@@ -8,7 +8,7 @@ test('times have nanoseconds without trailing zeros, as Go prints them', () => {
   assert.equal(formatTime(1_795_477_847_500_000_000n), '2026-11-23T23:50:47.5Z');
   assert.equal(formatTime(1_795_477_847_000_000_000n), '2026-11-23T23:50:47Z');
   assert.equal(parseTime('2026-11-24T01:50:47.5+02:00'), 1_795_477_847_500_000_000n);
-  for (const text of ['', 'yesterday', '2026-11-24', '2026-13-24T00:00:00Z'])
+  for (const text of ['', 'yesterday', '2026-11-24', '2026-13-24T00:00:00Z', '2027-02-31T00:00:00Z'])
     assert.throws(() => parseTime(text), RangeError);
 });
 

@@ -1,5 +1,6 @@
 /** Times in Docker's format: RFC 3339 with nanoseconds, without trailing zeros (Go's time.RFC3339Nano). */
 import type { Timestamp } from '@bufbuild/protobuf/wkt';
+import { invalid } from '../errors.ts';
 
 const nanosecondsPerSecond = 1_000_000_000n;
 const nanosecondsPerMillisecond = 1_000_000n;
@@ -25,12 +26,7 @@ export function nowNanoseconds(): bigint {
 
 /** @param nanoseconds since the epoch. */
 export function formatTime(nanoseconds: bigint): string {
-  const seconds = nanoseconds / nanosecondsPerSecond;
-  const fraction = String(nanoseconds % nanosecondsPerSecond)
-    .padStart(9, '0')
-    .replace(/0+$/, '');
-  const base = new Date(Number(seconds) * 1000).toISOString().slice(0, 19);
-  return fraction === '' ? `${base}Z` : `${base}.${fraction}Z`;
+  return Temporal.Instant.fromEpochNanoseconds(nanoseconds).toString();
 }
 
 /** @returns the current time in Docker's format. */
@@ -40,13 +36,50 @@ export function nowText(): string {
 
 /** Parses an RFC 3339 time. @returns nanoseconds since the epoch. @throws RangeError if it is invalid. */
 export function parseTime(text: string): bigint {
-  const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text);
-  const milliseconds = match ? Date.parse(`${match[1]}${match[3]}`) : Number.NaN;
-  if (Number.isNaN(milliseconds)) throw new RangeError(`not an RFC 3339 time: ${text}`);
-  return BigInt(milliseconds) * nanosecondsPerMillisecond + BigInt((match?.[2] ?? '').padEnd(9, '0'));
+  return Temporal.Instant.from(text).epochNanoseconds;
 }
+
+/** @returns nanoseconds since the epoch, or undefined if the timestamp is damaged. */
+export function timeOf(timestamp: string): bigint | undefined {
+  try {
+    return parseTime(timestamp);
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Parses a date that a user has typed. The time and the zone are optional, as in Docker.
+ * @returns nanoseconds since the epoch. @throws SkeinError InvalidArgument
+ */
+export function parseDate(text: string): bigint {
+  const [, date = '', time = 'T00', zone] = /^(\d{4}-\d\d-\d\d)([T ][\d:.]+)?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? [];
+  try {
+    const local = Temporal.PlainDateTime.from(date + time);
+    return parseTime(`${local}${zone ?? offsetAt(new Date(local.toString()))}`);
+  } catch (cause) {
+    const remedy = 'use a date that exists, such as 2027-02-28 or 2027-02-28T13:30:00Z, or an age such as 42m';
+    throw invalid(`failed to parse value as time or duration: ${JSON.stringify(text)}: ${remedy}`, cause);
+  }
+}
+
+/** @param nanoseconds since the epoch. @returns the time in this machine's zone. */
+export function localTime(nanoseconds: bigint): Temporal.ZonedDateTime {
+  const instant = Temporal.Instant.fromEpochNanoseconds(nanoseconds);
+  return instant.toZonedDateTimeISO(offsetAt(new Date(instant.epochMilliseconds)));
+}
+
+/** @returns `+0900`. `Temporal.Now` knows only zones with a name, and takes `TZ=JST-9` or a zone's file for UTC. */
+const offsetAt = (date: Date): string => date.toTimeString().slice('00:00:00 GMT'.length).slice(0, '+0000'.length);
 
 /** @returns a protobuf timestamp as nanoseconds since the epoch. */
 export function timestampNanoseconds(timestamp: Timestamp): bigint {
   return timestamp.seconds * nanosecondsPerSecond + BigInt(timestamp.nanos);
+}
+
+/** @returns the fields of a protobuf timestamp. Before 1970, too, the nanoseconds count forward. */
+export function splitSeconds(nanoseconds: bigint): { seconds: bigint; nanos: number } {
+  const nanos = ((nanoseconds % nanosecondsPerSecond) + nanosecondsPerSecond) % nanosecondsPerSecond;
+  return { seconds: (nanoseconds - nanos) / nanosecondsPerSecond, nanos: Number(nanos) };
 }

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
 import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import { asObject, type JsonObject, parseJson } from '../../base/text/json.ts';
-import { exactText } from '../../base/text/text-file.ts';
+import { decodeText } from '../../base/text/text-file.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -26,7 +26,7 @@ export function readUserFile(path: string, limit = inputLimits.settings): Buffer
 /** @returns an empty object if the file is missing or empty. @throws CommandError */
 export function readSettings(path: string): JsonObject {
   try {
-    return asObject(parseJson(exactText(readLimited(path, inputLimits.settings)).trim() || '{}'));
+    return asObject(parseJson(decodeText(readLimited(path, inputLimits.settings)).trim() || '{}'));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
     const problem = error instanceof SyntaxError ? `${path} is not valid JSON` : `cannot read ${path}`;

@@ -1,4 +1,4 @@
-import { constants } from 'node:os';
+import { convertProcessSignalToExitCode } from 'node:util';
 
 export type InterruptingSignal = 'SIGINT' | 'SIGTERM';
 
@@ -20,5 +20,5 @@ export function signalOf({ reason }: AbortSignal): InterruptingSignal {
 
 /** @returns the exit code of a process that the signal ended, as a shell reports it. */
 export function interruptedExitCode(aborted: AbortSignal): number {
-  return 128 + constants.signals[signalOf(aborted)];
+  return convertProcessSignalToExitCode(signalOf(aborted));
 }

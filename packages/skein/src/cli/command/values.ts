@@ -1,6 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../base/input/units.ts';
-import { syntaxError } from '../../base/input/words.ts';
+import { splitWords, syntaxError } from '../../base/input/words.ts';
 import { parseSubnet } from '../../base/network/subnet.ts';
 
 const checks: Record<string, (text: string) => void> = {
@@ -18,6 +18,7 @@ const checks: Record<string, (text: string) => void> = {
   duration: (text) => void parseDuration(text),
   bytes: (text) => void parseBytes(text),
   decimal: (text) => void parseDecimal(text),
+  command: (text) => void splitWords(text),
   filter: (text) => {
     if (text !== '' && !text.includes('=')) throw new CommandError('bad format of filter (expected name=value)');
   },

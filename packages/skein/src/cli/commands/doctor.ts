@@ -6,6 +6,7 @@ import { errorText, invalid, SkeinError } from '../../base/errors.ts';
 import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import type { Value } from '../../base/template/index.ts';
 import { jsonText } from '../../base/text/json-text.ts';
+import { decodeText } from '../../base/text/text-file.ts';
 import {
   type DoctorReport,
   type Finding,
@@ -101,7 +102,9 @@ function diagnoseFile(flags: Flags): DoctorReport {
   const file = flags.text('from');
   let snapshots: readonly Snapshot[] | undefined;
   try {
-    ({ snapshots } = JSON.parse(String(readLimited(file, inputLimits.facts))) as { snapshots?: readonly Snapshot[] });
+    ({ snapshots } = JSON.parse(decodeText(readLimited(file, inputLimits.facts))) as {
+      snapshots?: readonly Snapshot[];
+    });
   } catch (error) {
     throw invalid(`cannot read ${file}: ${errorText(error)}`, error);
   }

@@ -7,8 +7,7 @@ import type { Flags } from '../command/flags.ts';
  * CLI's environment.
  */
 export function environmentOf(context: Context, flags: Flags, flag: string): string[] {
-  const warn = (line: string) => context.err.write(`${line}\n`);
-  const lines = flags.list('env-file').flatMap((path) => readEnvironmentFile(path, warn));
+  const lines = flags.list('env-file').flatMap(readEnvironmentFile);
   return [...lines, ...flags.list(flag)].flatMap((word) => {
     if (word.includes('=')) return [word];
     const own = context.environment[word];

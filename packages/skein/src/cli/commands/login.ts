@@ -2,7 +2,7 @@
 
 import { createInterface } from 'node:readline';
 import { CommandError } from '../../base/command-error.ts';
-import { readStandardInput } from '../../base/input/files.ts';
+import { readStandardInput, textOf } from '../../base/input/files.ts';
 import { inputLimits } from '../../base/input/limited.ts';
 import { CredentialStore, serverOf } from '../client/credentials.ts';
 import { type Context, command } from '../command/command.ts';
@@ -57,7 +57,8 @@ async function givenPassword(context: Context, flags: Flags): Promise<string> {
   }
   if (flags.changed('password')) throw new CommandError('--password and --password-stdin are mutually exclusive');
   if (!flags.text('username')) throw new CommandError('Must provide --username with --password-stdin');
-  const password = String(await readStandardInput(context, inputLimits.settings)).replace(/\r?\n$/, '');
+  const input = await readStandardInput(context, inputLimits.settings);
+  const password = textOf('standard input', input).replace(/\r?\n$/, '');
   if (password === '') throw new CommandError('the password on standard input is empty');
   return password;
 }

@@ -7,6 +7,7 @@ import { EngineError } from '../../base/engine-client/errors.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { jsonText } from '../../base/text/json-text.ts';
 import { printable } from '../../base/text/printable.ts';
+import { localTime } from '../../base/time/timestamps.ts';
 import { currentContext } from '../client/target.ts';
 import { type Context, command } from '../command/command.ts';
 import { inspectAll, printTemplate, readTemplate, timestampOf } from '../output/index.ts';
@@ -162,21 +163,12 @@ const nanosPerSecond = 1_000_000_000n;
 
 /** `2026-11-25T04:04:52.583137018Z container start <id> (image=…, name=…)`. */
 function eventText(event: EngineEvent): string {
-  const nanos = BigInt(event.timeNano ?? 0);
-  const seconds = nanos > 0n ? Number(nanos / nanosPerSecond) : (event.time ?? 0);
-  const date = new Date(seconds * 1000);
-  const two = (value: number) => String(value).padStart(2, '0');
-  const offset = -date.getTimezoneOffset();
-  const zone =
-    offset === 0
-      ? 'Z'
-      : `${offset < 0 ? '-' : '+'}${two(Math.floor(Math.abs(offset) / 60))}:${two(Math.abs(offset) % 60)}`;
-  const local = new Date(date.getTime() + offset * 60_000).toISOString().slice(0, 19);
+  const time = localTime(BigInt(event.timeNano ?? 0) || BigInt(event.time ?? 0) * nanosPerSecond);
+  const stamp = time.toString({ fractionalSecondDigits: 9, timeZoneName: 'never' }).replace('+00:00', 'Z');
   const attributes = Object.entries(event.Actor?.Attributes ?? {}).sort(([left], [right]) => (left < right ? -1 : 1));
   const shown = attributes.map(([key, value]) => `${key}=${value}`).join(', ');
-  const fraction = String(nanos % nanosPerSecond).padStart(9, '0');
   const words = [event.Type, event.Action, event.Actor?.ID].filter(Boolean);
-  return `${local}.${fraction}${zone} ${words.join(' ')}${shown && ` (${shown})`}`;
+  return `${stamp} ${words.join(' ')}${shown && ` (${shown})`}`;
 }
 
 /** Kinds of objects that `inspect` tries, in docker's order. */

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { humanDuration, jsonText } from '../../base/index.ts';
 import { indentJson, parseJson } from '../../base/text/json.ts';
 import { goDuration } from '../../base/time/duration.ts';
-import { alignTabs, bytesSize, goTime, humanSize, type Listing, renderList, timestampOf } from './index.ts';
+import { alignTabs, bytesSize, goTime, humanSize, type Listing, renderList, timestampOf, unixTime } from './index.ts';
 
 test('aligns columns with three spaces and a minimum of ten characters', () => {
   assert.equal(
@@ -39,6 +39,20 @@ test('prints sizes, durations and times as Go does', () => {
   assert.equal(goDuration(1.5e6), '1.5ms');
   assert.equal(goTime('2026-11-23T23:50:44.148590267Z'), '2026-11-23 23:50:44.148590267 +0000 UTC');
   assert.equal(timestampOf('42m', 3_600_000), '1080.000000000');
+});
+
+test('reads dates as docker does, in the zone of this machine unless they name one', (t) => {
+  const { env } = process;
+  const { TZ = 'UTC' } = env;
+  t.after(() => Object.assign(env, { TZ }));
+  for (env.TZ of ['Asia/Tokyo', 'JST-9']) {
+    for (const text of ['1970-01-02', '1970-01-02T00', '1970-01-02 00:00', '1970-01-01T15Z', '1970-01-02+09:00'])
+      assert.equal(timestampOf(text), '54000.000000000', `${text} in ${env.TZ}`);
+    assert.match(unixTime(54_000), /^1970-01-02 00:00:00 \+0900 /);
+  }
+  assert.equal(timestampOf('1970-01-01T00:00:01.000000002Z'), '1.000000002');
+  for (const text of ['2027-02-31', '2027-02-29T10:00:00Z', '2027-02-01T24:00', '2027-2-1'])
+    assert.throws(() => timestampOf(text), new RegExp(`"${text}": use a date that exists`));
 });
 
 test('keeps integers beyond 2^53 exact and escapes characters as Go does', () => {

@@ -5,6 +5,7 @@ import type { Privileges } from '../../base/engine-api/index.ts';
 import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../base/index.ts';
 import { inputLimits, readLimited } from '../../base/input/limited.ts';
 import { parseBoolean } from '../../base/input/words.ts';
+import { decodeText } from '../../base/text/text-file.ts';
 import type { ComposeService, DeviceRequest } from '../read/schema.ts';
 
 /** @returns the container labels that ask for devices and privileges. */
@@ -60,7 +61,8 @@ function seccomp(value: string): Privileges['Seccomp'] {
   if (value === 'unconfined') return { Mode: 'unconfined' };
   if (value === 'builtin') return { Mode: 'default' };
   try {
-    return { Mode: 'custom', Profile: readLimited(value, inputLimits.settings).toString('base64') };
+    const profile = decodeText(readLimited(value, inputLimits.settings));
+    return { Mode: 'custom', Profile: Buffer.from(profile).toString('base64') };
   } catch (cause) {
     throw new CommandError(`opening seccomp profile (${value}) failed: ${errorText(cause)}`, 1, { cause });
   }

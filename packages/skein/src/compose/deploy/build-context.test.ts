@@ -50,21 +50,22 @@ test('an ignored directory is only opened if an exception can match in it', () =
   assert.deepEqual(['.env.example', '*.md', 'database/a'].map(opens), [false, false, false]);
 });
 
-test('a .dockerignore and a Dockerfile apply in any encoding of an editor, or are refused', async () => {
+test('a .dockerignore and a Dockerfile apply in UTF-8 or with a byte order mark, or are refused', async () => {
   const wide = (text: string): Buffer => Buffer.from(text, 'utf16le');
   const list = '.env\r\nclé\r\n';
   const files = { 'c/Dockerfile': wide('\uFEFFFROM a\r\n'), 'c/.env': 'x', 'c/clé': 'x', 'c/a': 'x' };
   const marked = `\uFEFF${list}`;
-  const encoded = [wide(marked), wide(marked).swap16(), wide(list), Buffer.from(list, 'latin1')];
+  const encoded = [wide(marked), wide(marked).swap16()];
   for (const name of ['c/.dockerignore', 'c/Dockerfile.dockerignore']) {
     for (const saved of [...encoded, marked, list.replaceAll('\n', '')]) {
       const entries = await packed({ ...files, [name]: saved });
       assert.deepEqual(
         [entries[dockerfileName], entries.a, entries['.env'], entries.clé],
-        ['FROM a\n', 'x', undefined, undefined],
+        ['FROM a\r\n', 'x', undefined, undefined],
       );
     }
     const appended = Buffer.concat([Buffer.from('a\n'), wide(list)]);
-    await assert.rejects(packed({ ...files, [name]: appended }), /dockerignore: line 2 .* save the file as UTF-8/);
+    for (const saved of [appended, Buffer.from(list, 'latin1')])
+      await assert.rejects(packed({ ...files, [name]: saved }), /dockerignore: line 2 .* save the file as UTF-8/);
   }
 });

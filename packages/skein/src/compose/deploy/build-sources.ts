@@ -63,7 +63,7 @@ async function identify(client: EngineClient, name: string, pull: boolean, crede
 
 /** @returns the images that a Dockerfile uses; undefined if it downloads files, or its names are not plain. */
 export function imagesIn(dockerfile: string, args: Readonly<Record<string, string | null>>): string[] | undefined {
-  if (/^\uFEFF?#\s*escape\s*=/im.test(dockerfile)) return undefined;
+  if (/^#\s*escape\s*=/im.test(dockerfile)) return undefined;
   const text = dockerfile.replaceAll(/^[^\S\n]*(#.*)?\r?\n/gm, '').replaceAll(/\\[ \t]*\r?\n/g, '');
   const [variables, images] = [new Map<string, string>(), new Set<string>()];
   const stages: string[] = [];

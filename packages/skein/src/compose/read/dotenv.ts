@@ -21,7 +21,8 @@ const escapes: Readonly<Record<string, string>> = {
  * @param warn hears of variables that are not set.
  * @throws CommandError with the line, but not its text, which may be a password.
  */
-export function parseDotenv(text: string, outer: Lookup, warn: (message: string) => void): Map<string, string> {
+export function parseDotenv(file: string, outer: Lookup, warn: (message: string) => void): Map<string, string> {
+  const text = file.replaceAll('\r\n', '\n');
   const values = new Map<string, string>();
   const lookup: Lookup = (name, hasFallback) => {
     const value = outer(name, true) ?? values.get(name);

@@ -42,13 +42,13 @@ export async function loadStack(
 
 async function load(reading: Reading, paths: readonly string[]): Promise<Stack> {
   const { options, compose } = reading;
-  const { environment, readInput, warn } = reading.surroundings;
+  const { environment, readInput } = reading.surroundings;
   const [first = '-'] = paths;
   const directory = first === '-' && paths.length === 1 ? process.cwd() : dirname(resolve(first));
   const sources: Source[] = [];
   for (const path of paths) {
     const name = path === '-' ? 'standard input' : path;
-    const text = path === '-' ? textOf(name, await readInput(), warn) : readTextFile(path, warn);
+    const text = path === '-' ? textOf(name, await readInput()) : readTextFile(path);
     const parse = () => parseSource(reading, name, text);
     // Docker's words do not say which of several files is wrong.
     sources.push(paths.length === 1 ? parse() : inFile(name, parse));

@@ -108,9 +108,7 @@ export class Project {
   }
 
   #read(path: string): Source {
-    const source =
-      this.#sources.get(path) ??
-      inFile(path, () => parseSource(this.#reading, path, readTextFile(path, this.#reading.surroundings.warn)));
+    const source = this.#sources.get(path) ?? inFile(path, () => parseSource(this.#reading, path, readTextFile(path)));
     this.#sources.set(path, source);
     return source;
   }

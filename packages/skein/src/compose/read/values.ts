@@ -108,9 +108,17 @@ function attempt<Value>(read: () => Value): Value | undefined {
 export const duration = formatted('duration', parseDuration);
 export const bytes = textOrNumber.transform(parseBytes);
 export const words = z
-  .union([text.transform(splitWords), list(text)])
+  .union([text, list(text)])
   .nullable()
-  .transform((value) => value ?? undefined);
+  .transform((value, context) => {
+    try {
+      return typeof value === 'string' ? splitWords(value) : (value ?? undefined);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      context.addIssue(`has the invalid value ${JSON.stringify(value)}: ${error.message}`);
+      return z.NEVER;
+    }
+  });
 export const textOrTexts = z.union([text.transform((value) => [value]), texts]);
 export const options = z.record(z.string(), scalar, 'must be a mapping').transform(withoutNull);
 

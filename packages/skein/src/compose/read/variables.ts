@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
-import { readEnvironmentFile, readTextFile } from '../../base/input/files.ts';
+import { readEnvironmentFile, readEnvironmentText, readTextFile } from '../../base/input/files.ts';
 import { keyValues } from '../../base/input/words.ts';
 import { parseDotenv } from './dotenv.ts';
 import type { Reading } from './reading.ts';
@@ -40,7 +40,7 @@ export const isFile = (path: string): boolean => existsSync(path) && statSync(pa
 function readDotenv(reading: Reading, paths: readonly string[], outer: Lookup): Map<string, string> {
   const values = new Map<string, string>();
   for (const path of paths) {
-    const text = readTextFile(path, reading.surroundings.warn);
+    const text = readEnvironmentText(path);
     const known: Lookup = (name) => outer(name) ?? values.get(name);
     const own = inFile(path, () => parseDotenv(text, known, (message) => reading.warn(path, message)));
     reading.expansion.addJson(Object.fromEntries(own), path);
@@ -73,7 +73,7 @@ export function projectVariables(
 /** The file only serves a warning here, so it may be unreadable or belong to another program. */
 function namesIn(path: string): Set<string> {
   try {
-    const text = readTextFile(path, () => undefined);
+    const text = readTextFile(path);
     return new Set(text.split('\n').flatMap((line) => /^\s*(?:export\s+)?(\w+)\s*[=:]/.exec(line)?.[1] ?? []));
   } catch (error) {
     if (error instanceof CommandError) return new Set();
@@ -115,7 +115,7 @@ function withValue(line: string, variables: Lookup): string[] {
 }
 
 function readRaw(reading: Reading, path: string, format: string | undefined): string[] {
-  const lines = readEnvironmentFile(path, reading.surroundings.warn);
+  const lines = readEnvironmentFile(path);
   reading.expansion.addJson(lines, path);
   const names = lines.flatMap((line) => /^([^=]+)=(?:(["']).*\2\s*$|.* #)/.exec(line)?.[1] ?? []);
   if (names.length > 0 && format !== 'raw')

@@ -30,7 +30,9 @@ export interface YamlDocument {
  * Parses a document that is a mapping at the top. Resolves anchors and merge keys (`<<`).
  * @param warn hears of what is read differently than it is written. @throws CommandError
  */
-export function readYaml(text: string, warn: (message: string) => void, mayBeEmpty = false): YamlDocument {
+export function readYaml(file: string, warn: (message: string) => void, mayBeEmpty = false): YamlDocument {
+  // YAML 1.2, 5.4. The lexer does not know a single CR.
+  const text = file.replace(/\r\n?/g, '\n');
   const lines = new LineCounter();
   const at = (offset: number, message: string): string => `line ${lines.linePos(offset).line}: ${message}`;
   const reports: Reports = {
@@ -61,7 +63,7 @@ const notMapping = (): Error => new CommandError('top-level object must be a map
 function refuseTooMany(text: string): void {
   if (text.length <= limits.values) return;
   let [count, depth, previous] = [0, 0, ''];
-  for (const lexeme of new LenientLexer().lex(text.replaceAll('\r', '\n'))) {
+  for (const lexeme of new LenientLexer().lex(text)) {
     // A key has one line, so this file is other text, such as a dump.
     if (previous === CST.SCALAR && count === 0 && depth === 0 && lexeme.includes('\n')) throw notMapping();
     const mark = previous === CST.SCALAR ? '' : lexeme;
@@ -76,7 +78,7 @@ function refuseTooMany(text: string): void {
 function* tokensOf(text: string, lines: LineCounter, reports: Reports): Generator<CST.Token> {
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
-  for (const lexeme of new LenientLexer().lex(text.replaceAll('\r', '\n'))) {
+  for (const lexeme of new LenientLexer().lex(text)) {
     yield* parser.next(lexeme);
     // The composer is recursive. The stack also has the document and a scalar.
     if (parser.stack.length > limits.depth + 2) throw reports.error(parser.offset, tooDeep);

@@ -87,9 +87,7 @@ function isEmpty(key: Key, value: unknown): boolean {
 export function readConfigFile(path: string, isRequired: boolean): Record<string, unknown> {
   let text: string;
   try {
-    text = decodeText(readLimited(path, inputLimits.settings), (warning) =>
-      process.stderr.write(`WARNING: ${path}: ${warning}\n`),
-    );
+    text = decodeText(readLimited(path, inputLimits.settings));
   } catch (cause) {
     if (!isRequired && (cause as NodeJS.ErrnoException).code === 'ENOENT') return {};
     throw fileError(path, errorText(cause), cause);

@@ -82,8 +82,8 @@ const from = (directory: string | undefined, path: string): string | undefined =
   path.startsWith('/') ? path : directory && posix.resolve(directory, path);
 
 function* instructionsOf(text: string): Generator<Instruction> {
-  const lines = text.replace(/^\uFEFF/, '').split('\n');
-  const directives = /^\uFEFF?(?:#[ \t]*\w+[ \t]*=.*\r?\n)*/.exec(text)?.[0] ?? '';
+  const lines = text.split('\n');
+  const directives = /^(?:#[ \t]*\w+[ \t]*=.*\r?\n)*/.exec(text)?.[0] ?? '';
   const continuation = /#\s*escape\s*=\s*`/i.test(directives) ? '`' : '\\';
   for (let next = 0; next < lines.length;) {
     const first = next;

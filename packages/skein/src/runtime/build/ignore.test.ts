@@ -28,7 +28,7 @@ async function kept(rules: string, names = files): Promise<string> {
 test('.dockerignore has the rules of Docker', async () => {
   const cases: Record<string, string> = {
     '*\n! b.txt': 'b.txt',
-    '\uFEFF*\r\n  !/docs/deep/ \r\n#!a.md': 'docs/deep/d.md',
+    '*\r\n  !/docs/deep/ \r\n#!a.md': 'docs/deep/d.md',
     '*\n!./docs/../a.md': 'a.md',
     '*\n!**/*.txt': 'b.txt docs/e.txt',
     '*\n!docs\ndocs/*.md': 'docs/deep/d.md docs/e.txt',

@@ -2,7 +2,6 @@
  * Docker's json-file log format: one JSON object per line, `{"log":"…\n","stream":"stdout","time":"…"}`. A line longer than
  * 16 KiB is written in parts, and only the last one has the line end (moby daemon/logger/copier.go).
  */
-import { parseTime } from '../../base/time/timestamps.ts';
 import type { LogEntry } from './types.ts';
 
 /** moby daemon/logger/copier.go: defaultBufSize. */
@@ -77,15 +76,5 @@ export function decodeEntry(line: string): LogEntry | undefined {
     return { stream, timestamp, line: Buffer.from(record.log), ...(attributes && { attributes }) };
   } catch {
     return undefined;
-  }
-}
-
-/** @returns nanoseconds since the epoch, or undefined if the timestamp is damaged. */
-export function timeOf(timestamp: string): bigint | undefined {
-  try {
-    return parseTime(timestamp);
-  } catch (error) {
-    if (error instanceof RangeError) return undefined;
-    throw error;
   }
 }

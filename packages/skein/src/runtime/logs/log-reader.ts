@@ -1,6 +1,8 @@
 /** Reads json-file logs in blocks, so that memory use depends neither on the log's size nor on the client's speed. */
+
 import type { FileHandle } from 'node:fs/promises';
-import { decodeEntry, timeOf } from './json-log.ts';
+import { timeOf } from '../../base/time/timestamps.ts';
+import { decodeEntry } from './json-log.ts';
 import type { LogEntry, LogOptions } from './types.ts';
 
 /** Bytes of the file that are decoded in one turn on the event loop. */

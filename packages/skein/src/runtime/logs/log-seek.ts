@@ -5,7 +5,7 @@
 import type { FileHandle } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { constants, gunzip } from 'node:zlib';
-import { timeOf } from './json-log.ts';
+import { timeOf } from '../../base/time/timestamps.ts';
 
 /** The distance between samples. */
 export const partBytes = 1024 ** 2;

@@ -9,7 +9,7 @@ import type { Agent, buildConnector, Dispatcher, ProxyAgent } from 'undici';
 import { errorText, invalid, SkeinError } from '../../base/index.ts';
 import { inputLimits, readLimitedStream } from '../../base/input/limited.ts';
 import { dial } from '../../base/network/dial.ts';
-import { exactText } from '../../base/text/text-file.ts';
+import { decodeText } from '../../base/text/text-file.ts';
 import { addressList, type Endpoint } from './endpoints.ts';
 import { exchange, type RegistryRequest } from './exchange.ts';
 import type { RegistrySettings } from './settings.ts';
@@ -153,8 +153,14 @@ async function certificatesOf(host: string, directories: readonly string[]): Pro
   return found;
 }
 
-const readPem = async (path: string): Promise<string> =>
-  exactText(await readLimitedStream(path, createReadStream(path), inputLimits.settings));
+async function readPem(path: string): Promise<string> {
+  const bytes = await readLimitedStream(path, createReadStream(path), inputLimits.settings);
+  try {
+    return decodeText(bytes);
+  } catch (cause) {
+    throw invalid(`${path}: ${errorText(cause)}`, cause);
+  }
+}
 
 const missing = (path: string, kind: 'cert' | 'key'): SkeinError =>
   invalid(`missing ${path.replace(/\w+$/, kind)} for ${path}: both are needed`);

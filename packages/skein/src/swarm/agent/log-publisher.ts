@@ -1,5 +1,5 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
-import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import type { Timestamp } from '@bufbuild/protobuf/wkt';
 import { errorText, type Logger, Wakeup } from '../../base/index.ts';
 import {
   type LogMessage,
@@ -10,6 +10,7 @@ import {
 } from '../../base/swarmkit/gen/logbroker_pb.js';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { splitSeconds, timeOf } from '../../base/time/timestamps.ts';
 import type { TaskManager } from './task-manager.ts';
 import type { TaskController, TaskLogOptions } from './types.ts';
 
@@ -102,7 +103,7 @@ export class LogPublisher {
           stream: stream === 'stdout' ? LogStream.STDOUT : LogStream.STDERR,
           data: line,
           attrs: Object.entries(attributes).map(([key, value]) => ({ key, value })),
-          ...(timestamp !== '' && { timestamp: parseTimestamp(timestamp) }),
+          ...(timestamp !== '' && { timestamp: splitSeconds(timeOf(timestamp) ?? 0n) }),
         }),
       );
       this.#arrived.notify();
@@ -139,15 +140,4 @@ function expectsEndedContainer({ spec, status }: Task, { stderr, tail, since = 0
   // With a terminal, both streams arrive on the reader's stdout.
   const hasStderr = stderr && spec?.runtime.case === 'container' && !spec.runtime.value.tty;
   return hasStderr && tail !== 0 && nanosOf(status.timestamp) >= since;
-}
-
-/** Parses RFC 3339 with nanoseconds. */
-export function parseTimestamp(text: string): Timestamp {
-  const milliseconds = Date.parse(text);
-  if (Number.isNaN(milliseconds)) return create(TimestampSchema);
-  const fraction = /\.(\d{1,9})/.exec(text)?.[1] ?? '';
-  return create(TimestampSchema, {
-    seconds: BigInt(Math.floor(milliseconds / 1000)),
-    nanos: Number(fraction.padEnd(9, '0')),
-  });
 }

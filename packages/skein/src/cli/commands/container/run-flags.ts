@@ -17,6 +17,7 @@ import { inputLimits, readLimited } from '../../../base/input/limited.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
 import { keyValues } from '../../../base/input/words.ts';
 import { parseJson } from '../../../base/text/json.ts';
+import { decodeText } from '../../../base/text/text-file.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { givenFlags } from '../../command/given.ts';
@@ -297,9 +298,9 @@ function securityOption(option: string): string {
   const [name, value] = splitOnce(option, '=');
   if (name !== 'seccomp' || ['unconfined', 'builtin'].includes(value)) return option;
   try {
-    return `seccomp=${JSON.stringify(parseJson(String(readLimited(value, inputLimits.settings))))}`;
+    return `seccomp=${JSON.stringify(parseJson(decodeText(readLimited(value, inputLimits.settings))))}`;
   } catch (cause) {
-    throw new CommandError(`opening seccomp profile (${value}) failed: ${String(cause)}`, 1, { cause });
+    throw new CommandError(`opening seccomp profile (${value}) failed: ${errorText(cause)}`, 1, { cause });
   }
 }
 

@@ -60,6 +60,9 @@ test('parses mounts, networks, secrets and ulimits', () => {
   assert.equal(hostLine('a:1.2.3.4'), '1.2.3.4 a');
   assert.equal(capability('net_admin'), 'CAP_NET_ADMIN');
   assert.deepEqual(splitWords(`sh -c "echo 'a b'" c\\ d`), ['sh', '-c', "echo 'a b'", 'c d']);
+  assert.deepEqual(splitWords('sh -c "a && \\\nb" \\\n c'), ['sh', '-c', 'a && \nb', 'c']);
+  assert.throws(() => splitWords(`echo "it's`), /closing quote: close the "/);
+  assert.throws(() => splitWords('echo a\\'), /EOF found after escape character/);
 });
 
 test('parses generic resources and credential specs', () => {

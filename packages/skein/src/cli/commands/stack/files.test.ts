@@ -30,13 +30,11 @@ test('a number keeps its value, and a changed spelling is named', async () => {
   assert.equal(stderr, 'WARNING: s.yml: line 4: 1.10 is read as the number 1.1: write "1.10" to keep it as it is\n');
 });
 
-test('files may be UTF-16, and have any line ends', async () => {
+test('files may have a byte order mark, and CRLF', async () => {
   const forms: ((text: string) => string | Buffer)[] = [
     (text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`,
-    (text) => text.replaceAll('\n', '\r'),
     (text) => utf16(`\uFEFF${text}`),
     (text) => utf16(`\uFEFF${text}`).swap16(),
-    utf16,
   ];
   for (const form of forms) {
     const deployed = await deploy(form(`${withEnvironment('{A: grün}')}    env_file: v.env\n`), form('B=€\nC=3\n'));
@@ -44,19 +42,26 @@ test('files may be UTF-16, and have any line ends', async () => {
   }
 });
 
-test('lines in Windows-1252 keep their letters and are named, and binary files are refused', async () => {
+test('a file that is not valid text is refused, with its name, the line and the remedy', async () => {
   const stack = `${withEnvironment('{}')}    env_file: v.env\n`;
-  const { env, stderr } = await deploy(
-    stack,
-    Buffer.concat([Buffer.from('A=grün\n'), Buffer.from('B=gr\xfcn\x80\n', 'latin1')]),
-  );
-  assert.deepEqual(env, ['A=grün', 'B=grün€']);
-  assert.match(stderr, /^WARNING: v\.env: line 2 is not UTF-8/);
-  assert.deepEqual(await deploy(stack, 'A=1\nB\0=2\n'), {
-    env: undefined,
-    stderr: 'v.env: line 2 contains a NUL character: save the file as UTF-8 text\n',
-  });
+  const remedy = 'save the file as UTF-8';
+  const refused: [Buffer | string, string][] = [
+    [Buffer.from('A=1\nB=grün\n', 'latin1'), `line 2 is not valid UTF-8: ${remedy}`],
+    [utf16('\uFEFFA=1\nB=\ud800\n'), `line 2 is not valid UTF-16LE: ${remedy}`],
+    [utf16('A=1\n'), `line 1 has a NUL character, as in UTF-16 without a byte order mark: ${remedy}`],
+    ['A=1\rB=2\r', 'the lines end with CR alone: save the file with LF or CRLF'],
+  ];
+  for (const [file, error] of refused)
+    assert.deepEqual(await deploy(stack, file), { env: undefined, stderr: `v.env: ${error}\n` });
+  assert.deepEqual(await deploy(stack, 'A=\uFFFD\n'), { env: ['A=\uFFFD'], stderr: '' });
   assert.equal((await deploy(stack.replace('v.env', '/'))).stderr, 'open /: is a directory\n');
+});
+
+test('a command with an unclosed quote is refused, with its place and its value', async () => {
+  assert.deepEqual(await deploy(`${withEnvironment('{}')}    command: echo it's\n`), {
+    env: undefined,
+    stderr: `services.a.command has the invalid value "echo it's": EOF found when expecting closing quote: close the ', or write \\'\n`,
+  });
 });
 
 test('quotes and comments stay in the values of an env file, and are named', async () => {

@@ -20,7 +20,7 @@ async function addressOf(value: string, context: Context): Promise<string> {
     );
   const { settings } = inputLimits;
   const bytes = value === '-' ? await readStandardInput(context, settings) : readBytes(value, settings);
-  const address = textOf('the input of --alert-webhook', bytes, () => {}).trim();
+  const address = textOf('the input of --alert-webhook', bytes).trim();
   if (address === '') throw new CommandError('the input of --alert-webhook is empty: to remove the webhook, use ""');
   return address;
 }

@@ -1,11 +1,12 @@
 /** Draws `skein top` as lines of text. Pure. */
+import { styleText } from 'node:util';
 import { isProblem } from '../../../observe/doctor/verdict.ts';
 import { badnessOf } from '../../../observe/traffic/flows.ts';
 import type { Flow } from '../../../observe/traffic/types.ts';
 import { alignColumns, denialCells, denialHeaders, numberColumns, rate, serverOf, share } from '../flows.ts';
 import { type Data, type Model, type Selected, type View, views } from './model.ts';
 
-const colours = { bad: '\u001b[31m', dim: '\u001b[2m', selected: '\u001b[7m', off: '\u001b[0m' } as const;
+const colours = { bad: 'red', dim: 'dim', selected: 'inverse' } as const;
 const hints = '? help  / filter  Enter open  Esc back  s sort  t trace  d doctor  q quit';
 /** Lines around the table: title, views, header, hints. */
 const frameLines = 4;
@@ -149,7 +150,7 @@ export function selectedOf(model: Model, data: Data): Selected | undefined {
 /** @returns as many lines as the terminal has. */
 export function draw(model: Model, data: Data, size: { width: number; height: number }, isColoured: boolean): string[] {
   const paint = (colour: keyof typeof colours, text: string): string =>
-    isColoured ? `${colours[colour]}${text}${colours.off}` : text;
+    isColoured ? styleText(colours[colour], text, { validateStream: false }) : text;
   const fit = (text: string): string => text.slice(0, size.width);
   const room = Math.max(1, size.height - frameLines);
   const head = [fit(titleOf(data)), fit(viewsLine(model, data))];

@@ -116,7 +116,7 @@ export function checkHttps(tx: ReadTransaction, service: Service, before: Servic
 }
 
 function checkSite(tx: ReadTransaction, service: Service, before: Service | undefined, now: number): void {
-  const { problem, certificate } = readSite(tx, service.spec);
+  const { problem, certificate } = readSite(tx, service.spec, [before?.spec, before?.previousSpec]);
   if (problem !== undefined) throw rpcInvalid(problem);
   if (certificate === undefined || (certificate.from <= now && now < certificate.until)) return;
   // A certificate that has expired in use blocks no other change.

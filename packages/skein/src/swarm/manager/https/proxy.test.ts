@@ -238,6 +238,36 @@ test("a user's certificate is checked, and reaches the proxy in its order", asyn
   cluster.update(id, (spec) => setImage(spec, 'ubuntu:2'));
 });
 
+test('a snippet that 0.5.0 read by guessing keeps its text, and a new one has to be valid text', async () => {
+  await using cluster = new TestCluster();
+  const withSnippet = (name: string, data: Buffer): { configId: string; use: Change } => {
+    const { id: configId } = cluster.control.createConfig(create(ConfigSpecSchema, { annotations: { name }, data }));
+    const target = { case: 'file', value: { name, uid: '0', gid: '0' } } as const;
+    const use: Change = (spec) => {
+      containerOf(spec).configs = [create(ConfigReferenceSchema, { configId, configName: name, target })];
+      labelled({ 'skein.https.snippet': name })(spec);
+    };
+    return { configId, use };
+  };
+  const text = '# é\nrespond /geschützt 403\n';
+  const mixed = Buffer.concat([Buffer.from('# é\r\n'), Buffer.from('respond /geschützt 403\r\n', 'latin1')]);
+  for (const [index, data] of [mixed, Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()].entries()) {
+    const { configId, use } = withSnippet(`old${index}`, Buffer.from('x'));
+    const id = deploy(cluster, `a${index}`, serving(`a${index}.example.com:80`), use);
+    const spec = create(ConfigSpecSchema, { annotations: { name: `old${index}` }, data });
+    cluster.store.update((tx) => tx.update('config', { ...(tx.get('config', configId) ?? assert.fail()), spec }));
+    cluster.update(id, (changed) => setImage(changed, 'ubuntu:2'));
+    assert.equal(configOf(cluster).snippets[id], text);
+
+    const refused = /the config "new." is not text: line . (is not valid UTF-8|has a NUL).*save the file as UTF-8/;
+    assert.throws(() => cluster.update(id, withSnippet(`new${index}`, data).use), refused);
+    cluster.update(id, withSnippet(`valid${index}`, Buffer.from('respond ü')).use);
+    assert.equal(configOf(cluster).snippets[id], 'respond ü');
+    cluster.update(id, use);
+    assert.equal(configOf(cluster).snippets[id], text, 'the previous spec has it');
+  }
+});
+
 test('a service whose snippet is gone keeps its path closed', async () => {
   await using cluster = new TestCluster();
   const { id } = cluster.control.createConfig(

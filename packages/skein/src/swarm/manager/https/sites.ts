@@ -15,6 +15,7 @@ import { UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/
 import type { ReadTransaction } from '../../store/index.ts';
 import { createdMs } from '../tasks.ts';
 import { type Certificate, readCertificate } from './certificate.ts';
+import { storedText } from './stored-text.ts';
 
 /** Of a service's certificate, and of its snippet. Every proxy gets all of them with each change. */
 const mostBytes = 32 * 1024;
@@ -40,10 +41,13 @@ export const isBackend = ({ spec }: Service): boolean => spec?.task?.https === T
 export const routesOf = (spec: ServiceSpec | undefined): Route[] =>
   readRoutes(spec?.annotations?.labels[https.key] ?? '').routes;
 
-export function readSite(tx: ReadTransaction, spec: ServiceSpec | undefined): Site {
+type Specs = readonly (ServiceSpec | undefined)[];
+
+/** @param stored for a new spec, those that the service has. Their secrets and configs need not be valid text. */
+export function readSite(tx: ReadTransaction, spec: ServiceSpec | undefined, stored: Specs = [spec]): Site {
   const routes = routesOf(spec);
-  const secrets = contentOf(tx, spec, 'secret', httpsCertificate.key);
-  const { text: snippet, problem } = contentOf(tx, spec, 'config', httpsSnippet.key);
+  const secrets = contentOf(tx, spec, 'secret', httpsCertificate.key, stored);
+  const { text: snippet, problem } = contentOf(tx, spec, 'config', httpsSnippet.key, stored);
   const failure = secrets.problem ?? problem;
   if (failure !== undefined) return { routes, problem: failure };
   const site = { routes, ...(snippet !== undefined && { snippet }) };
@@ -62,21 +66,22 @@ function contentOf(
   spec: ServiceSpec | undefined,
   kind: 'secret' | 'config',
   key: string,
+  stored: Specs,
 ): { text?: string; problem?: string } {
-  const value = spec?.annotations?.labels[key];
-  if (value === undefined) return {};
+  const named = namedIn(tx, spec, kind, key);
+  if (named.length === 0) return {};
+  const accepted = new Set(stored.flatMap((each) => namedIn(tx, each, kind, key)).map(({ id }) => id));
   const refuse = (why: string) => ({ problem: invalidLabel(key, why) });
   const texts: string[] = [];
-  for (const name of listItems(value).length > 0 ? listItems(value) : ['']) {
-    const object = tx.get(kind, referencesOf(tx, spec, kind).find(({ names }) => names.includes(name))?.id ?? '');
+  for (const { name, id } of named) {
+    const object = tx.get(kind, id);
     if (!object?.spec)
       return refuse(
         `the service has no ${kind} ${quoted(name)}: add it with --${kind}, or under "${kind}s" in the stack file`,
       );
     if (object.spec.templating) return refuse(`the ${kind} ${quoted(name)} is a template: use a plain one`);
     try {
-      // The syntax of both kinds is ASCII, so a guessed encoding needs no warning.
-      texts.push(decodeText(Buffer.from(object.spec.data), () => {}));
+      texts.push((accepted.has(id) ? storedText : decodeText)(object.spec.data));
     } catch (error) {
       return refuse(
         `the ${kind} ${quoted(name)} is not text${kind === 'secret' ? ' in PEM format' : ''}: ${errorText(error)}`,
@@ -87,6 +92,17 @@ function contentOf(
   return Buffer.byteLength(text) > mostBytes
     ? refuse(`the text exceeds ${mostBytes / 1024} KiB: shorten it`)
     : { text };
+}
+
+/** @returns the items of a label. The ID is empty if the service has no such secret or config. */
+function namedIn(tx: ReadTransaction, spec: ServiceSpec | undefined, kind: 'secret' | 'config', key: string) {
+  const value = spec?.annotations?.labels[key];
+  if (value === undefined) return [];
+  const references = referencesOf(tx, spec, kind);
+  return (listItems(value).length > 0 ? listItems(value) : ['']).map((name) => ({
+    name,
+    id: references.find(({ names }) => names.includes(name))?.id ?? '',
+  }));
 }
 
 function referencesOf(tx: ReadTransaction, spec: ServiceSpec | undefined, kind: 'secret' | 'config') {
