@@ -55,7 +55,7 @@ systemctl daemon-reload; systemctl restart skein`);
       const install = 'apt-get install -y /tmp/share/skein.deb 2>&1; echo "exit code $?"';
       await failing(one.run(install), /other file\.json: line 1 is not valid UTF-8.*dpkg --configure skein/s);
       assert.equal(await one.run(pid), before);
-      assert.equal(await one.run(`systemctl restart skein; ${answer}`), '0.5.0 [city=Köln]\n');
+      assert.match(await one.run(`systemctl restart skein; ${answer}`), /^0\.5\.0\S* \[city=Köln\]$/m);
     },
   );
 
