@@ -9,12 +9,12 @@ import { groups } from './tree.ts';
 const launcher = join(import.meta.dirname, '../../bin/skein');
 const dist = join(import.meta.dirname, '../../dist');
 
-test("the client's file has no library but the one for archives", () => {
+test("the client's file has no library but those for text and archives", () => {
   const { sources } = JSON.parse(readFileSync(join(dist, 'client.cjs.map'), 'utf8')) as { sources: string[] };
   const libraries = new Set(sources.flatMap((source) => /node_modules\/([^/]+)/.exec(source)?.[1] ?? []));
   const forArchives = ['b4a', 'events-universal', 'fast-fifo', 'streamx', 'tar-stream', 'text-decoder'];
   // base/index.ts brings the logger. The client has to import the files behind it.
-  assert.deepEqual([...libraries].sort(), forArchives);
+  assert.deepEqual([...libraries].sort(), ['@exodus', ...forArchives]);
 });
 
 test('every group that reads no Compose file runs from two files, and service loads no cryptography', () => {

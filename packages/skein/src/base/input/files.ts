@@ -36,8 +36,9 @@ export function readBytes(path: string, limit: InputLimit): Buffer {
 /** @throws CommandError */
 export const readTextFile = (path: string, limit = inputLimits.project): string => textOf(path, readBytes(path, limit));
 
-/** Reads settings, keys and certificates. @throws CommandError */
-export const readSettingsFile = (path: string): string => readTextFile(path, inputLimits.settings);
+/** Reads keys and certificates. Managers compare them as text, so CRLF becomes LF. @throws CommandError */
+export const readSettingsFile = (path: string): string =>
+  readTextFile(path, inputLimits.settings).replaceAll('\r\n', '\n');
 
 /** @throws TooLarge */
 export async function readStandardInput(

@@ -166,7 +166,7 @@ test('a Dockerfile is a file of the context', async (t) => {
     await assert.rejects(readDockerfile(source, name), { message: `Cannot locate specified Dockerfile: ${name}` });
   await readIgnoreFile(source);
   await writeFile(join(source, '.dockerignore'), '\uFEFF.env\r\n', 'utf16le');
-  assert.equal(await readIgnoreFile(source), '.env\n');
+  assert.equal(await readIgnoreFile(source), '.env\r\n');
   await rm(join(source, '.dockerignore'));
   await symlink('/dev/zero', join(source, '.dockerignore'));
   await assert.rejects(readIgnoreFile(source), { message: '.dockerignore is not a file of the build context' });
