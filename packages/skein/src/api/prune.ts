@@ -1,5 +1,4 @@
 /** The filters of all prune endpoints: `label`, `label!` and `until`. */
-
 import { type ErrorCode, type EventBus, errorText, type Logger, parseDuration, SkeinError } from '../base/index.ts';
 import { parseDate } from '../base/time/timestamps.ts';
 import type { Filters } from '../runtime/container/types.ts';

@@ -1,5 +1,4 @@
 /** Converters for single values: Docker's JSON ↔ the field of a swarmkit message. */
-
 import { create } from '@bufbuild/protobuf';
 import { type Duration, DurationSchema, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import type { Int64 } from '../../base/engine-api/index.ts';

@@ -1,5 +1,4 @@
 /** The files of etcd's write-ahead log: records in frames, with a running checksum. */
-
 import { closeSync, openSync, readSync } from 'node:fs';
 import { crc32c } from 'node:zlib';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';

@@ -1,5 +1,4 @@
 /** The directory `raft` of a Docker manager: its last snapshot, and the log of later changes. */
-
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

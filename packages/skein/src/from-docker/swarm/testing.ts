@@ -1,5 +1,4 @@
 /** Writes raft logs for tests. The product never imports it. */
-
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32c } from 'node:zlib';

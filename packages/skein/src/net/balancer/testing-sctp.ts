@@ -1,5 +1,4 @@
 /** Sends SCTP INIT packets (RFC 9260 section 3.3.2) over raw sockets, because many kernels lack SCTP sockets. */
-
 import { closeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32c } from 'node:zlib';

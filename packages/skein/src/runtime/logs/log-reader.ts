@@ -1,5 +1,4 @@
 /** Reads json-file logs in blocks, so that memory use depends neither on the log's size nor on the client's speed. */
-
 import type { FileHandle } from 'node:fs/promises';
 import { timeOf } from '../../base/time/timestamps.ts';
 import { decodeEntry } from './json-log.ts';
