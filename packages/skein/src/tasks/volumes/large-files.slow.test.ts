@@ -6,9 +6,8 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { isLong } from '../../base/testing.ts';
-import { volumeFrames, volumesChannel } from '../../swarm/rpc/index.ts';
 import { openBeneath } from './beneath.ts';
-import { signal, twoNodes } from './testing.ts';
+import { twoNodes } from './testing.ts';
 
 type Nodes = Awaited<ReturnType<typeof twoNodes>>;
 

@@ -14,7 +14,8 @@ import { caseCounts, unknownCase } from './cases.ts';
 const histories = isLong ? 10_000 : 100;
 /** Together, these reach every case, of which some occur once in thousands of histories. After a change, look for others. */
 const rareSeeds = [
-  2178, 2125, 2994, 3748, 4613, 5370, 7968, 8201, 8305, 8430, 9129, 9278, 9729, 9896, 11169, 11675, 13272, 2259,
+  2178, 2125, 2994, 3748, 4613, 5370, 8201, 8305, 8430, 9129, 9278, 9729, 9896, 11169, 11675, 13272, 3036, 3088, 3117,
+  4417, 8303, 11347,
 ];
 
 const fixedSeeds = [
