@@ -1,6 +1,7 @@
-/** A daemon.json that the last release reads and this version refuses takes no host down. */
+/** An upgrade that this version refuses takes no host down: for its daemon.json, or for the age of the swarm's release. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { eventually } from '../support/cluster.ts';
 import { buildPackage } from '../support/package.ts';
 import { releasePackage } from '../support/releases.ts';
 import { Ethernet } from '../vm/ethernet.ts';
@@ -66,4 +67,35 @@ systemctl daemon-reload; systemctl restart skein`);
     const version = (await laptop.run('skein --version')).trim().split(' ').at(-1);
     for (const each of await onAll(answer)) assert.equal(each, `${version} [city=Köln]\n`);
   });
+});
+
+test('a swarm of 0.4.0 is upgraded only with all its daemons stopped', async () => {
+  await using ethernet = new Ethernet();
+  const { servers, laptop } = await rentServers(ethernet, 2);
+  const [one = assert.fail()] = servers;
+  const onAll = (script: string) => Promise.all(servers.map((server) => server.run(script, commandMs)));
+  laptop.give(releasePackage('0.4.0'), 'release.deb');
+  await laptop.run(
+    'skein cluster create --package /tmp/share/release.deb ssh://root@node1 ssh://root@node2',
+    commandMs,
+  );
+  await laptop.run('skein swarm update --dispatcher-heartbeat 10m');
+  const before = await onAll(pid);
+  const way = /upgrade all nodes to 0\.5\.0 first.*stop skein.*exit code [1-9]/is;
+  assert.match(await laptop.run('skein cluster upgrade --package skein.deb 2>&1; echo "exit code $?"', commandMs), way);
+  for (const server of servers) server.give(buildPackage(), 'skein.deb');
+  for (const said of await onAll('apt-get install -y /tmp/share/skein.deb 2>&1; echo "exit code $?"'))
+    assert.match(said, way);
+  assert.deepEqual(await onAll(pid), before);
+
+  await onAll('systemctl stop skein');
+  for (const server of servers) await server.run('dpkg --configure skein', commandMs);
+  const version = (await laptop.run('skein --version')).trim().split(' ').at(-1);
+  const nodes = () => one.run("skein node ls --format '{{.Status}} {{.EngineVersion}}'");
+  await eventually(
+    'both nodes are ready',
+    async () => (await nodes()) === `Ready ${version}\n`.repeat(2),
+    commandMs,
+    1_000,
+  );
 });
