@@ -83,7 +83,6 @@ if [ "$purpose" = "--long" ]; then
   need_command sudo sudo
   need_command patchelf patchelf
   need_file /usr/sbin/cron cron
-  need_command faketime faketime
   need_file /usr/sbin/netdata netdata-core
   need_file /usr/lib/netdata/plugins.d/cgroup-name.sh netdata-plugins-bash
   # They make and run test machines.
@@ -97,6 +96,7 @@ fi
 if [ "$purpose" = "--full" ]; then
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
   need_command pebble pebble
+  need_command faketime faketime
   need_command restic restic
   need_command fusermount3 fuse3
   need_command rclone rclone

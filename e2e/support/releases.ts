@@ -15,6 +15,8 @@ export const commits = {
   '0.5.0': 'a797a0f',
 } as const;
 export type Release = keyof typeof commits;
+/** The oldest first. */
+export const releases = Object.keys(commits) as Release[];
 
 /** Builds a part of a release, unless an earlier run did. @returns its path. */
 function build(release: Release, part: 'bin/skein' | 'skein.deb' | 'agents.mjs'): string {

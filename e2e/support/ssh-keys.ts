@@ -35,15 +35,15 @@ export class SshKeys implements Disposable {
   readonly #cluster: Cluster;
   readonly #directory = mkdtempSync(join(tmpdir(), 'skein-keys-'));
 
-  /** @param keys gets a file NAME.pub for each. */
-  constructor(cluster: Cluster, keys: readonly string[]) {
+  /** @param keys gets a file NAME.pub for each. @param skein the command that logins find. */
+  constructor(cluster: Cluster, keys: readonly string[], skein = skeinBinary) {
     this.#cluster = cluster;
     for (const key of keys) execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', this.#path(key)]);
     writeFileSync(this.#path('ssh'), ssh, { mode: 0o755 });
     for (const { name } of cluster.lab.hosts()) {
       mkdirSync(this.#path(name));
       writeFileSync(this.#path(name, 'passwd'), `root:x:0:0::${this.#path(name)}:/bin/sh\n`);
-      this.install(name, skeinBinary);
+      this.install(name, skein);
       cluster.must('node1', `docker node update --label-add skein.ssh=ssh://root@${name} ${name}`);
     }
   }

@@ -41,10 +41,13 @@ export class Internet implements Disposable {
     this.#cluster = cluster;
   }
 
-  /** Also loads the proxy's image, `app` and `echo` on all nodes. */
-  static async start(cluster: Cluster): Promise<Internet> {
+  /**
+   * @param options.images loads the proxy's image, `app` and `echo` on all nodes.
+   * @param options.certificateSeconds the lifetime of certificates, in place of Pebble's own.
+   */
+  static async start(cluster: Cluster, { images = true, certificateSeconds = 0 } = {}): Promise<Internet> {
     const internet = new Internet(cluster);
-    await Promise.all([internet.#serve(), internet.#loadImages()]);
+    await Promise.all([internet.#serve(certificateSeconds), images && internet.#loadImages()]);
     return internet;
   }
 
@@ -101,12 +104,13 @@ export class Internet implements Disposable {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  async #serve(): Promise<void> {
+  async #serve(certificateValidityPeriod: number): Promise<void> {
     const outside = this.#cluster.lab.host('outside');
     const [certificate, privateKey] = [this.at('server.crt'), this.at('server.key')];
     selfSign(certificate, privateKey, `IP:${outsideAddress}`);
     const ports = { listenAddress: '127.0.0.1:14001', managementListenAddress: ':15000', httpPort: 80, tlsPort: 443 };
-    writeFileSync(this.at('pebble.json'), JSON.stringify({ pebble: { ...ports, certificate, privateKey } }));
+    const settings = { ...ports, certificate, privateKey, certificateValidityPeriod };
+    writeFileSync(this.at('pebble.json'), JSON.stringify({ pebble: settings }));
     this.register([]);
     await outside.start([process.execPath, join(import.meta.dirname, 'outside.ts'), this.directory], outside.paths.log);
     // Pebble rejects 5 % of the nonces, as it does by default. Each order has to pass a challenge.

@@ -1,0 +1,101 @@
+/**
+ * This version opens the data root and the backup that each release has recorded, and answers as that release did.
+ * The daemon's date is a day after the recording. In the long form it is a year after, when the node's certificate has expired.
+ */
+import assert from 'node:assert/strict';
+import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { Cluster, skeinBinary } from '../support/cluster.ts';
+import { type Release, releases } from '../support/releases.ts';
+import * as checks from './stored/checks.ts';
+import { assertSameObjects, ofHost, ofSwarm } from './stored/compare.ts';
+import { Host, hostAddress, hostName } from './stored/host.ts';
+import { type Answers, entries, labOf, unpack } from './stored/recording.ts';
+
+const laterMs = (isLong ? 365 : 1) * 24 * 3_600_000;
+/** Entries last for a week. */
+const keepsTimeline = !isLong;
+
+/** Certificates and the timeline's entries expire, so the daemon must not see the day of the test. */
+function skeinAt(date: number): string[] {
+  const [library = assert.fail('faketime is missing')] = globSync('/usr/lib/*/faketime/libfaketimeMT.so.1');
+  const seconds = Math.round((date - Date.now()) / 1000);
+  const offset = `FAKETIME=${seconds < 0 ? '' : '+'}${seconds}`;
+  return ['env', `LD_PRELOAD=${library}`, offset, 'FAKETIME_DONT_FAKE_MONOTONIC=1', 'NO_FAKE_STAT=1', skeinBinary];
+}
+
+/** Creates an empty host without a daemon, and unpacks the recording beside it. */
+async function prepare(stack: AsyncDisposableStack, release: Release) {
+  const directory = stack.use(mkdtempDisposableSync(join(tmpdir(), 'skein-recording-'))).path;
+  unpack(release, directory);
+  const answers = JSON.parse(readFileSync(join(directory, entries.answers), 'utf8')) as Answers;
+  const skein = skeinAt(Date.parse(answers.date) + laterMs);
+  const cluster = stack.use(await Cluster.start(labOf(release), 1, { skein, daemons: false }));
+  return { host: new Host(cluster, skeinBinary, release, directory), answers, lab: cluster.lab };
+}
+
+for (const release of releases) {
+  test(`the data root of ${release} opens after a reboot`, { concurrency: true }, async (context) => {
+    await using stack = new AsyncDisposableStack();
+    const { host, answers, lab } = await prepare(stack, release);
+    await host.shell(`cp -aT ${host.at('dataRoot')} ${host.dataRoot}`);
+    // From 0.5.0 on, a data root notes its directories, and these are copies.
+    if (host.isSince('0.5.0')) await host.shell(`touch ${host.dataRoot}/use-this-copy`);
+    await lab.startDaemon(hostName);
+    await host.running('echo');
+
+    await context.test('all objects are the same', async () => {
+      for (const table of [ofSwarm, ofHost]) await assertSameObjects(host, answers, table);
+    });
+    await context.test('containers and tasks start with their files and logs', async () => {
+      await host.shell('docker start stopped');
+      for (const name of Object.keys(answers.files)) await checks.assertFiles(host, answers, name);
+      await checks.assertLogs(host, answers);
+    });
+    const from = (first: Release, name: string, check: () => Promise<void>) =>
+      host.isSince(first) && context.test(name, check);
+    await Promise.all([
+      context.test('their ports and names work', () => checks.assertPortsAndNames(host)),
+      context.test('the volume of a service has an identity', () => checks.assertVolumeHasIdentity(host)),
+      context.test('a login goes only to its own registry', () => checks.assertLogins(host)),
+      context.test('the stack keeps its data through deployments', () => checks.assertDeploys(host, answers, 'shop')),
+      from('0.4.0', 'so does the stack of a team', () => checks.assertDeploys(host, answers, 'team')),
+      from('0.4.0', 'a key works, and can be revoked for good', () => checks.assertKeys(host)),
+      from('0.5.0', 'the proxy shows the certificate', () => checks.assertCertificate(host, answers)),
+    ]);
+    if (keepsTimeline) await from('0.5.0', 'the timeline has its entries', () => checks.assertTimeline(host, answers));
+    if (release !== 'preview') return;
+    await context.test('the conversion keeps the originals, and leaves no secret readable', () =>
+      checks.assertConverted(host, answers, host.at('dataRoot')),
+    );
+    await context.test('an image is saved, and is the base of a build', () => checks.assertImageIsWhole(host));
+  });
+
+  test(`the backup of ${release} is restored on an empty host`, async (context) => {
+    await using stack = new AsyncDisposableStack();
+    const { host, answers, lab } = await prepare(stack, release);
+    await lab.startDaemon(hostName);
+    await host.shell(`docker load -i ${host.at('image')}`);
+    // As in docs/operations/managers.md.
+    await lab.stopDaemon(hostName, 'SIGTERM');
+    await host.shell(`rm -rf ${host.dataRoot}/swarm; tar -xf ${host.at('backup')} -C ${host.dataRoot}`);
+    await lab.startDaemon(hostName);
+    if (answers.unlockKey) await host.shell(`echo ${answers.unlockKey} | docker swarm unlock`);
+    await host.shell(`docker swarm init --force-new-cluster --advertise-addr ${hostAddress}`);
+    // The answers are from before the lock.
+    await host.shell('docker swarm update --autolock=false');
+
+    await context.test('all objects are the same', () => assertSameObjects(host, answers, ofSwarm));
+    await context.test('a task starts with its secret and its config', () => checks.assertFiles(host, answers, 'echo'));
+    if (host.isSince('0.3.0')) await context.test('a task waits for its data', () => checks.assertWaitsForVolume(host));
+    if (host.isSince('0.5.0')) {
+      await context.test('the proxy shows the certificate', () => checks.assertCertificate(host, answers));
+      if (keepsTimeline) await context.test('the timeline has its entries', () => checks.assertTimeline(host, answers));
+    }
+    // The doctor would report their volumes and images, which no backup has.
+    await host.shell('docker service ls --quiet --filter label=com.docker.stack.namespace | xargs docker service rm');
+  });
+}
