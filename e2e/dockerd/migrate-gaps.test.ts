@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
@@ -20,9 +20,22 @@ const idle = '--stop-signal SIGKILL ubuntu sleep infinity';
 const slowStop = `trap 'trap "" TERM; if [ -e /data/slow ]; then rm /data/slow; sleep 12; seq 100000; echo flushed >>/data/log; fi; exit' TERM
 while :; do sleep 0.2; done`;
 
+/** Gives both files of a journal the members that 0.2.0 wrote. @param refused the ID of a container that never arrived. */
+function rewriteAsRelease(journal: string, list: string, refused: string): void {
+  const known = 'format phase begun done dockerd skeind settings nodeAddress bridges containers tasks'.split(' ');
+  const record = JSON.parse(readFileSync(journal, 'utf8'));
+  for (const engine of [record.dockerd, record.skeind]) delete engine.pidFile;
+  writeFileSync(journal, JSON.stringify(Object.fromEntries(known.map((name) => [name, record[name]]))));
+  const { there, back, reached } = JSON.parse(readFileSync(list, 'utf8'));
+  for (const direction of [there, back]) delete direction.refusals;
+  delete there.inventory.volumePlugins;
+  delete there.fingerprints[refused];
+  there.containers[refused] = '';
+  writeFileSync(list, JSON.stringify({ there, back, reached }));
+}
+
 async function migrateWithGaps(context: TestContext, store: ImageStore, steps: readonly number[]): Promise<void> {
   if (isLong) context.diagnostic(`seed ${testSeed()} cuts the power before the steps ${steps.join(', ')}`);
-  const release = releaseBinary('0.2.0');
   await using swarm = await MigratingSwarm.start('migrate-gaps', 1, 1, '28', [store]);
   const { cluster } = swarm;
   const docker = (command: string, ...more: string[]): string => swarm.docker(host, [...command.split(' '), ...more]);
@@ -142,7 +155,7 @@ async function migrateWithGaps(context: TestContext, store: ImageStore, steps: r
 
   for (const flags of isLong ? [['--undo'], []] : []) {
     await context.test(`"migrate ${flags}" takes over from an interrupted release`, async () => {
-      await swarm.killAt(host, 6, { program: release });
+      await swarm.killAt(host, 6, { program: releaseBinary('0.2.0') });
       swarm.migrate(host, flags);
       assertWhole(flags.length > 0 ? 'dockerd' : 'skeind');
       if (flags.length === 0) swarm.migrate(host, ['--undo']);
@@ -151,12 +164,21 @@ async function migrateWithGaps(context: TestContext, store: ImageStore, steps: r
   }
 
   await context.test('--finish keeps what a release has left behind, but not what the user has removed', () => {
-    const record = join(data, 'docker/containers', docker('inspect --format {{.Id}} backup'));
-    rmSync(disk, { recursive: true });
-    cluster.must(host, swarm.migrateCommand(host, [], release), { timeoutMs: migrateTimeoutMs });
+    const id = docker('inspect --format {{.Id}} backup');
+    const record = join(data, 'docker/containers', id);
+    const list = join(swarm.directory(host), 'objects/objects.json');
+    // 0.2.0 only warned of a container that Skein refused. The gate imitates that, which saves it the release's build.
+    if (isLong) {
+      rmSync(disk, { recursive: true });
+      cluster.must(host, swarm.migrateCommand(host, [], releaseBinary('0.2.0')), { timeoutMs: migrateTimeoutMs });
+    } else {
+      swarm.migrate(host);
+      docker('rm backup');
+      rmSync(disk, { recursive: true });
+      rewriteAsRelease(journal, list, id);
+    }
     for (const object of ['rm --force ledger', 'network rm local', 'volume rm files']) docker(object);
     assert.match(swarm.refusal(host, ['--finish']), /^Missing:\n {2}container backup is not in skeind\nskein: /);
-    const list = join(swarm.directory(host), 'objects/objects.json');
     renameSync(list, `${list}.away`);
     for (const flag of ['--finish', '--undo'])
       assert.match(swarm.refusal(host, [flag]), /list of dockerd's objects is missing/);
