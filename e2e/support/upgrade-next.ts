@@ -1,12 +1,11 @@
-/** After an upgrade, users deploy their project again, read the facts, and perhaps go back. These steps run on node1. */
+/** After an upgrade, users deploy their project again, and read the facts. These steps run on node1. */
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { HostFacts } from '../../packages/skein/src/observe/index.ts';
 import { callApi } from './api.ts';
 import type { Cluster } from './cluster.ts';
-import { root } from './markdown.ts';
 import type { Release } from './releases.ts';
 import { commandOf, shell, type Version } from './upgrade.ts';
 
@@ -19,10 +18,10 @@ RUN echo seed >/data/seed
 COPY page /page
 `;
 
-/** Without the constraint, the scheduler prefers node2, which has fewer tasks. */
+/** Without the constraint, the scheduler prefers the other nodes, which have fewer tasks. */
 const composeFile = `name: blog
 x-placed: &placed
-  placement: { constraints: ["node.hostname!=\${AVOID:-node2}"] }
+  placement: { constraints: ["\${PLACE:-node.hostname==node1}"] }
   update_config: { monitor: 100ms }
 services:
   migrate:
@@ -63,33 +62,31 @@ export class Project {
     for (const service of withData) this.#in(service, 'touch /data/precious');
   }
 
-  /** @returns the ID that the classic builder gives. */
-  build(flags = ''): string {
-    return this.#shell(`DOCKER_BUILDKIT=0 docker build --quiet ${flags} .`);
+  async deployAgain(context: TestContext): Promise<void> {
+    await context.test('an unchanged deployment restarts nothing', () => this.#assertRestartsNothing());
+    await this.deployChanged(context);
   }
 
-  async deployAgain(context: TestContext): Promise<void> {
-    const assertRestartsNothing = (variables = ''): void => {
-      const tasks = (): string => this.#shell('docker stack ps -q blog | sort');
-      const before = tasks();
-      const output = this.#deploy('current', variables);
-      assert.equal(tasks(), before, output);
-    };
-    await context.test('an unchanged deployment restarts nothing', () => assertRestartsNothing());
+  async deployChanged(context: TestContext): Promise<void> {
+    await context.test(
+      'a changed deployment brings a correct image, and its tasks take over the anonymous volumes',
+      () => {
+        const donor = this.#container('pulled');
+        writeFileSync(join(this.#folder, 'page'), 'second');
+        this.#deploy('current', 'ROUND=2 PLACE=node.hostname!=nobody');
+        this.assertHasData();
+        assert.equal(this.#in('built', 'cat /page'), 'second');
+        assert.equal(this.#shell('docker run --rm blog-built cat /data/seed'), 'seed');
+        const time = (what: string, id: string) =>
+          Date.parse(this.#shell(`docker inspect -f '{{.State.${what}}}' ${id}`));
+        assert.ok(
+          time('FinishedAt', donor) <= time('StartedAt', this.#container('pulled')),
+          'two tasks had the volume',
+        );
+      },
+    );
 
-    await context.test('a changed one brings a correct image, and its tasks take over the anonymous volumes', () => {
-      const donor = this.#container('pulled');
-      writeFileSync(join(this.#folder, 'page'), 'second');
-      this.#deploy('current', 'ROUND=2 AVOID=nobody');
-      this.assertHasData();
-      assert.equal(this.#in('built', 'cat /page'), 'second');
-      assert.equal(this.#shell('docker run --rm blog-built cat /data/seed'), 'seed');
-      const time = (what: string, id: string) =>
-        Date.parse(this.#shell(`docker inspect -f '{{.State.${what}}}' ${id}`));
-      assert.ok(time('FinishedAt', donor) <= time('StartedAt', this.#container('pulled')), 'two tasks had the volume');
-    });
-
-    const third = 'ROUND=3 AVOID=nobody ORDER=stop-first';
+    const third = 'ROUND=3 PLACE=node.hostname!=nobody ORDER=stop-first';
     await context.test('the volumes outlast their first containers, and the next update', () => {
       this.#shell('docker ps -aq --filter name=^blog_ --filter status=exited | xargs docker rm -v');
       this.#deploy('current', third);
@@ -100,12 +97,19 @@ export class Project {
     await context.test('an unchanged deployment restarts nothing after the cache had to make room', async () => {
       const { body } = await callApi(socketOf(this.#cluster), 'POST', '/build/prune?keep-storage=1');
       assert.match(JSON.stringify(body), /"SpaceReclaimed":[1-9]/);
-      assertRestartsNothing(third);
+      this.#assertRestartsNothing(third);
     });
   }
 
   assertHasData(): void {
     for (const service of withData) assert.equal(this.#in(service, 'ls /data/precious'), '/data/precious');
+  }
+
+  #assertRestartsNothing(variables = ''): void {
+    const tasks = (): string => this.#shell('docker stack ps -q blog | sort');
+    const before = tasks();
+    const output = this.#deploy('current', variables);
+    assert.equal(tasks(), before, output);
   }
 
   #deploy(client: Version, variables = ''): string {
@@ -135,20 +139,4 @@ export async function watchFacts(cluster: Cluster): Promise<() => Promise<void>>
   };
   const before = await read();
   return async () => assert.deepEqual([...before.difference(await read())], []);
-}
-
-/** Binds the data root with a propagation that dockerd refuses. */
-export const bindDataRoot = (cluster: Cluster) =>
-  cluster.run('node1', `docker run --rm -v ${cluster.lab.host('node1').paths.data}:/x:ro,rprivate ubuntu true`);
-
-/** Sets the keys that the page tells users to set after an upgrade, and removes those that it names for a downgrade. */
-export function prepareDowngrade(cluster: Cluster, release: Release): void {
-  const upgrade = readFileSync(join(root, 'docs/reference/older-releases.md'), 'utf8');
-  const [, downgrade = ''] = readFileSync(join(root, 'docs/operations/upgrades.md'), 'utf8').split('\n## Downgrades\n');
-  const keysIn = (text = ''): string[] => text.match(/(?<=`)[a-z][a-z-]+(?=`)/g) ?? [];
-  const advised = [...upgrade.matchAll(/until you set (\[.*?\])/g)].flatMap(([, link]) => keysIn(link));
-  assert.deepEqual(advised, ['flow-cache', 'disk-cleanup', 'log-rotation']);
-  const refused = keysIn(downgrade.split('\n').find((line) => line.startsWith(`| ${release} |`)));
-  const kept = advised.filter((key) => !refused.includes(key)).map((key) => [key, true]);
-  writeFileSync(join(cluster.lab.host('node1').paths.run, 'daemon.json'), JSON.stringify(Object.fromEntries(kept)));
 }

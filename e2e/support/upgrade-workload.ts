@@ -96,26 +96,6 @@ export async function openConnections(cluster: Cluster): Promise<() => Promise<v
   return assertOpen;
 }
 
-/**
- * A leader of 0.1.0 steps down after 750 ms without a majority, and a starting manager on a busy host is silent for longer. So this
- * repeats a script that fails for lack of a leader.
- */
-function shellAcrossElections(cluster: Cluster, host: string, script: string): string {
-  for (const deadline = performance.now() + patienceMs; ;)
-    try {
-      return shell(cluster, host, script);
-    } catch (error) {
-      const isElection = /does not have a leader|lost leader status/.test(String(error));
-      if (!isElection || performance.now() > deadline) throw error;
-    }
-}
-
-/** Makes all hosts managers of a swarm of 0.1.0. */
-export async function promoteAll(cluster: Cluster): Promise<void> {
-  shellAcrossElections(cluster, 'node1', 'docker node promote $(docker node ls -q)');
-  for (const { name } of cluster.lab.hosts()) await allManage(cluster, name);
-}
-
 function allManage(cluster: Cluster, host: string): Promise<true> {
   const whole = cluster.lab.hosts().map((_, index) => (index === 0 ? 'Leader' : 'Reachable'));
   const managers = "docker node ls --format '{{.ManagerStatus}}' | sort | xargs";
@@ -126,11 +106,7 @@ function allManage(cluster: Cluster, host: string): Promise<true> {
  * Opens connections in a swarm whose hosts are all managers.
  * @returns a function that changes a host's version, and asserts that the managers, the workload and the connections stay.
  */
-export async function watchManagers(
-  cluster: Cluster,
-  earlier: Version,
-): Promise<(host: string, version: Version) => Promise<void>> {
-  const manage = earlier === '0.1.0' ? shellAcrossElections : shell;
+export async function watchManagers(cluster: Cluster): Promise<(host: string, version: Version) => Promise<void>> {
   const hosts = cluster.lab.hosts().map(({ name }) => name);
   const assertConnected = await openConnections(cluster);
   let writes = 0;
@@ -139,8 +115,8 @@ export async function watchManagers(
     await changeVersion(cluster, host, version);
     await allManage(cluster, host);
     const name = `write-${++writes}`;
-    manage(cluster, host, `docker config inspect ${name} || echo text | docker config create ${name} -`);
-    for (const reader of hosts) assert.equal(manage(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);
+    shell(cluster, host, `echo text | docker config create ${name} -`);
+    for (const reader of hosts) assert.equal(shell(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);
     await assertServes(cluster, host);
     await assertConnected();
     assert.equal(runningState(cluster, host), before);

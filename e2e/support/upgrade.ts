@@ -1,12 +1,9 @@
 /** A lab whose hosts change their version of Skein, and what must hold afterwards. */
-import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { basename } from 'node:path';
 import { Lab } from '../../packages/skein/src/lab/index.ts';
-import { playStory } from '../quick/story.ts';
 import { type Cluster, defaultFlags, eventually, skeinBinary } from './cluster.ts';
-import { outsideGreeting, startOutsideServer } from './outside.ts';
 import { type Release, releaseBinary } from './releases.ts';
 
 export type Version = Release | 'current';
@@ -74,15 +71,4 @@ export class EchoConnection {
       patienceMs,
     );
   }
-}
-
-/** Empties the hosts, which keep their data roots and images, and plays the README's story on the first two. */
-export async function assertStoryPlays(cluster: Cluster): Promise<void> {
-  for (const { name } of cluster.lab.hosts().toReversed())
-    shell(cluster, name, 'docker swarm leave --force; docker ps -aq | xargs -r docker rm -f');
-  await startOutsideServer(cluster);
-  const story = await playStory(cluster, 'docker', () => undefined);
-  assert.match(story.find('node1', 'ping').stdout, /4 packets transmitted, 4 packets received/);
-  assert.match(story.find('node1', 'traceroute').stdout, /^ 1 {2}test\.\d\.\w+\.uber-net /m);
-  assert.equal(story.find('node1', 'wget').stdout, `${outsideGreeting}, 172.31.1.5\n`);
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { commandOf } from '../support/upgrade.ts';
-import { Project, prepareDowngrade, watchFacts } from '../support/upgrade-next.ts';
+import { Project, watchFacts } from '../support/upgrade-next.ts';
 import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
 test('a swarm of 0.5.0 is upgraded', async (context) => {
@@ -11,7 +11,7 @@ test('a swarm of 0.5.0 is upgraded', async (context) => {
   await startWorkload(cluster);
   const project = new Project(cluster, '0.5.0');
   const assertKeepsFacts = await watchFacts(cluster);
-  const assertChanges = await watchManagers(cluster, '0.5.0');
+  const assertChanges = await watchManagers(cluster);
 
   for (const host of ['node1', 'node2'])
     await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
@@ -20,7 +20,6 @@ test('a swarm of 0.5.0 is upgraded', async (context) => {
   await project.deployAgain(context);
 
   await context.test('node1 goes back as the manual says', async () => {
-    prepareDowngrade(cluster, '0.5.0');
     await assertChanges('node1', '0.5.0');
     project.assertHasData();
   });

@@ -268,7 +268,7 @@ skein volume create own`);
 });
 
 test('a user with sudo installs the last release on two hosts, and upgrades it', async (context) => {
-  const release = releasePackage('0.2.0');
+  const release = releasePackage('0.5.0');
   await using ethernet = new Ethernet();
   const { servers, laptop } = await rentServers(ethernet, 2);
   const { exits, interrupt, nodes } = commandsOn(laptop, context);
@@ -288,7 +288,6 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
     await exits(1, 'skein cluster upgrade --package skein.deb </dev/null'),
     /the only manager will be locked/,
   );
-  assert.match(await exits(1, 'skein cluster remove node2'), /cannot move volumes: run "skein cluster upgrade" first/);
   const upgrade = 'skein cluster upgrade --package skein.deb --backup before.tar <key';
   await interrupt(upgrade, 'node2: installing');
   const backup = await laptop.run('sha256sum before.tar');
@@ -296,7 +295,7 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
   await laptop.run('sed -i s/SkeinManagers/Unknown/ .docker/contexts/meta/*/meta.json');
   const resumed = await exits(0, upgrade);
   assert.doesNotMatch(resumed, /node1: installing/);
-  assert.match(resumed, /"shop" now knows all managers.\nNew defaults are available: disk-cleanup, .*volumes/);
+  assert.match(resumed, /"shop" now knows all managers/);
   assert.equal(await laptop.run('sha256sum before.tar'), backup);
   const version = (await laptop.run('skein --version')).trim().split(' ')[2];
   assert.deepEqual(await nodes('{{.EngineVersion}}'), [`node1 ${version}`, `node2 ${version}`]);

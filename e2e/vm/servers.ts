@@ -30,7 +30,7 @@ export interface Pace {
   /** Between two probes. */
   readonly pauseMs: number;
   readonly convergenceMs: number;
-  /** The release does not announce its restart, so it has to be back within three heartbeats. */
+  /** A machine that pauses for three heartbeats loses its tasks. */
   readonly heartbeat: string;
   /** Whether there is time to go back to the release, and to upgrade again. */
   readonly downgrades: boolean;
@@ -38,7 +38,7 @@ export interface Pace {
 
 /** Writes the files to a folder. */
 export async function buildServerFiles(folder: string): Promise<ServerFiles> {
-  const files = { current: buildPackage(), released: releasePackage('0.1.0'), image: join(folder, 'ubuntu.tar') };
+  const files = { current: buildPackage(), released: releasePackage('0.5.0'), image: join(folder, 'ubuntu.tar') };
   await writeUbuntuRootfs(files.image);
   return files;
 }
@@ -167,7 +167,6 @@ export async function liveOnServers(
       assert.deepEqual(answered, new Set(Array.from(answered, (_, number) => `seq=${number}`)));
       log(`${file}: none of ${answered.size} pings was lost`);
     }
-    // The release has no keeper, so names do not resolve during the change.
     await Promise.all(servers.map((server) => untilBothTasksResolve(server, pace)));
   };
   await first.run('docker run -d --name proxy --stop-signal KILL -v /run/skein.sock:/api.sock ubuntu sleep infinity');

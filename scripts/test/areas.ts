@@ -79,7 +79,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein(
       `swarm/manager/https/ swarm/manager/control/https tasks/https/ api/routes/https.ts cli/commands/https.ts`,
     ),
-    tests: words('faults/https vm/tutorial'),
+    tests: words('faults/https upgrade/from-stored-data vm/tutorial'),
   },
   schedules: {
     sources: skein('swarm/manager/cron/ swarm/spec/schedule'),
@@ -98,7 +98,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: ['packages/gossip/', ...skein('net/cluster/')],
     tests:
       words(`core/balancing core/hosts dockerd/interop- dockerd/data-path faults/by-name faults/data-path faults/dead-daemon
-      faults/distance faults/five-managers faults/keeper faults/nemesis. faults/restart-together failures/healthy upgrade/from- upgrade/packages
+      faults/distance faults/five-managers faults/keeper faults/nemesis. faults/restart-together failures/healthy upgrade/from- upgrade/package.
       vm/nat`),
   },
   networks: {
@@ -111,7 +111,7 @@ export const areas: Readonly<Record<string, Area>> = {
       dockerd/clients dockerd/data-path dockerd/hosts-conventions dockerd/interop- dockerd/trace faults/by-name faults/data-path
       faults/dead-daemon faults/keeper faults/leftovers faults/many-containers faults/real-stack faults/state faults/symptoms
       failures/clients failures/connections failures/links
-      upgrade/from- upgrade/neighbours upgrade/packages vm/cluster-wireguard vm/daemons vm/data-path
+      upgrade/from- upgrade/neighbours upgrade/package. vm/cluster-wireguard vm/daemons vm/data-path
       vm/encryption vm/ipvs vm/kernel vm/nat vm/oldest-kernel vm/systems`),
   },
   balancer: {
@@ -151,7 +151,7 @@ export const areas: Readonly<Record<string, Area>> = {
     tests:
       words(`core/ci-runner core/containers core/laptop core/lifecycle core/reach core/swarm core/tools dockerd/clients
       dockerd/compose-runs dockerd/hosts-conventions dockerd/image-requests dockerd/interop-skein dockerd/migrate-files
-      dockerd/plugins faults/flood faults/managers. faults/traefik-guide upgrade/defaults upgrade/earlier-command upgrade/from- upgrade/teams vm/tutorial`),
+      dockerd/plugins faults/flood faults/managers. faults/traefik-guide upgrade/defaults upgrade/from- vm/tutorial`),
   },
   command: {
     sources: skein('cli/'),

@@ -16,7 +16,9 @@ interface Kept {
 const dataObject: Kept = { members: ['ID', 'CreatedAt', 'Spec'] };
 const network = ['Id', 'Name', 'Driver', 'IPAM', 'Labels', 'Attachable', 'Ingress'] as const;
 /** Its other members are defaults, which depend on the release and on the machine. */
-const hostConfig = ['NetworkMode', 'PortBindings', 'RestartPolicy', 'Binds', 'Tmpfs'].map((name) => `HostConfig.${name}`);
+const hostConfig = ['NetworkMode', 'PortBindings', 'RestartPolicy', 'Binds', 'Tmpfs'].map(
+  (name) => `HostConfig.${name}`,
+);
 
 /** What a backup keeps, by the beginning of a path. */
 export const ofSwarm: Readonly<Record<string, Kept>> = {

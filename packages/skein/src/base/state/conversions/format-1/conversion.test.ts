@@ -1,4 +1,4 @@
-/** Cases that need no kernel. e2e/upgrade/from-preview.long.ts converts the data of the real release. */
+/** Cases that need no kernel. The tests in e2e/upgrade convert the data of the real release. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
