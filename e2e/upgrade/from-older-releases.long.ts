@@ -34,7 +34,7 @@ async function startSwarm(release: Release): Promise<Cluster> {
   await startWorkload(cluster);
   if (release !== 'preview') {
     // Only now: on a busy machine, several managers of 0.1.0 lose their leader while containers start.
-    shell(cluster, 'node1', 'docker node promote node2');
+    cluster.must('node1', 'docker node promote node2');
     await untilNodes(cluster, 'Ready ReadyLeader ReadyReachable');
   }
   starting.move();

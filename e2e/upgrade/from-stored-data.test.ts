@@ -1,6 +1,6 @@
 /**
  * This version opens the data root and the backup that each release has recorded, and answers as that release did.
- * The daemon's date is a day after the recording. In the long form it is a year after, when the node's certificate has expired.
+ * The long form does so a year from now, when the node's certificate has expired.
  */
 import assert from 'node:assert/strict';
 import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
@@ -15,11 +15,9 @@ import { assertSameObjects, ofHost, ofSwarm } from './stored/compare.ts';
 import { Host, hostAddress, hostName } from './stored/host.ts';
 import { type Answers, entries, labOf, unpack } from './stored/recording.ts';
 
-const laterMs = (isLong ? 365 : 1) * 24 * 3_600_000;
-/** Entries last for a week. */
-const keepsTimeline = !isLong;
+const yearMs = 365 * 24 * 3_600_000;
 
-/** Certificates and the timeline's entries expire, so the daemon must not see the day of the test. */
+/** containerd keeps the real date, and takes the leases of a daemon in the past for expired. So that one must not load images. */
 function skeinAt(date: number): string[] {
   const [library = assert.fail('faketime is missing')] = globSync('/usr/lib/*/faketime/libfaketimeMT.so.1');
   const seconds = Math.round((date - Date.now()) / 1000);
@@ -28,23 +26,28 @@ function skeinAt(date: number): string[] {
 }
 
 /** Creates an empty host without a daemon, and unpacks the recording beside it. */
-async function prepare(stack: AsyncDisposableStack, release: Release) {
+async function prepare(stack: AsyncDisposableStack, release: Release, { atItsDate = false } = {}) {
   const directory = stack.use(mkdtempDisposableSync(join(tmpdir(), 'skein-recording-'))).path;
   unpack(release, directory);
   const answers = JSON.parse(readFileSync(join(directory, entries.answers), 'utf8')) as Answers;
-  const skein = skeinAt(Date.parse(answers.date) + laterMs);
+  const date = atItsDate ? Date.parse(answers.date) : isLong && Date.now() + yearMs;
+  const skein = date ? skeinAt(date) : [skeinBinary];
   const cluster = stack.use(await Cluster.start(labOf(release), 1, { skein, daemons: false }));
-  return { host: new Host(cluster, skeinBinary, release, directory), answers, lab: cluster.lab };
+  return { host: new Host(cluster, skeinBinary, release, directory), answers };
+}
+
+async function startOnDataRoot(host: Host): Promise<void> {
+  await host.shell(`cp -aT ${host.at('dataRoot')} ${host.dataRoot}`);
+  // From 0.5.0 on, a data root notes its directories, and these are copies.
+  if (host.isSince('0.5.0')) await host.shell(`touch ${host.dataRoot}/use-this-copy`);
+  await host.cluster.lab.startDaemon(hostName);
 }
 
 for (const release of releases) {
   test(`the data root of ${release} opens after a reboot`, { concurrency: true }, async (context) => {
     await using stack = new AsyncDisposableStack();
-    const { host, answers, lab } = await prepare(stack, release);
-    await host.shell(`cp -aT ${host.at('dataRoot')} ${host.dataRoot}`);
-    // From 0.5.0 on, a data root notes its directories, and these are copies.
-    if (host.isSince('0.5.0')) await host.shell(`touch ${host.dataRoot}/use-this-copy`);
-    await lab.startDaemon(hostName);
+    const { host, answers } = await prepare(stack, release);
+    await startOnDataRoot(host);
     await host.running('echo');
 
     await context.test('all objects are the same', async () => {
@@ -66,7 +69,6 @@ for (const release of releases) {
       from('0.4.0', 'a key works, and can be revoked for good', () => checks.assertKeys(host)),
       from('0.5.0', 'the proxy shows the certificate', () => checks.assertCertificate(host, answers)),
     ]);
-    if (keepsTimeline) await from('0.5.0', 'the timeline has its entries', () => checks.assertTimeline(host, answers));
     if (release !== 'preview') return;
     await context.test('the conversion keeps the originals, and leaves no secret readable', () =>
       checks.assertConverted(host, answers, host.at('dataRoot')),
@@ -76,7 +78,8 @@ for (const release of releases) {
 
   test(`the backup of ${release} is restored on an empty host`, async (context) => {
     await using stack = new AsyncDisposableStack();
-    const { host, answers, lab } = await prepare(stack, release);
+    const { host, answers } = await prepare(stack, release);
+    const { lab } = host.cluster;
     await lab.startDaemon(hostName);
     await host.shell(`docker load -i ${host.at('image')}`);
     // As in docs/operations/managers.md.
@@ -85,17 +88,23 @@ for (const release of releases) {
     await lab.startDaemon(hostName);
     if (answers.unlockKey) await host.shell(`echo ${answers.unlockKey} | docker swarm unlock`);
     await host.shell(`docker swarm init --force-new-cluster --advertise-addr ${hostAddress}`);
-    // The answers are from before the lock.
-    await host.shell('docker swarm update --autolock=false');
 
     await context.test('all objects are the same', () => assertSameObjects(host, answers, ofSwarm));
     await context.test('a task starts with its secret and its config', () => checks.assertFiles(host, answers, 'echo'));
     if (host.isSince('0.3.0')) await context.test('a task waits for its data', () => checks.assertWaitsForVolume(host));
-    if (host.isSince('0.5.0')) {
+    if (host.isSince('0.5.0'))
       await context.test('the proxy shows the certificate', () => checks.assertCertificate(host, answers));
-      if (keepsTimeline) await context.test('the timeline has its entries', () => checks.assertTimeline(host, answers));
-    }
     // The doctor would report their volumes and images, which no backup has.
     await host.shell('docker service ls --quiet --filter label=com.docker.stack.namespace | xargs docker service rm');
   });
 }
+
+// Its entries last for a week, so the daemon has to run at the date of the recording.
+for (const release of releases.slice(releases.indexOf('0.5.0')))
+  test(`the timeline of ${release} keeps its entries, and gets new ones`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const { host, answers } = await prepare(stack, release, { atItsDate: true });
+    host.cluster.skipFinalChecks();
+    await startOnDataRoot(host);
+    await checks.assertTimeline(host, answers);
+  });

@@ -106,11 +106,11 @@ export async function assertDeploys(host: Host, answers: Answers, stack: 'shop' 
 
 export async function assertLogins(host: Host): Promise<void> {
   await using spy = await spyOnLogins(host.cluster, hostName);
-  await host.shell('docker service scale -d private=1');
+  await host.cluster.mustAsync(hostName, 'docker service scale -d private=1');
   assert.equal(await spy.gotLogin('private'), true);
   if (!host.isSince('0.5.0')) {
     // A rollback takes the stored spec as it is, with the login of another registry.
-    await host.shell('docker service rollback -d moved');
+    await host.cluster.mustAsync(hostName, 'docker service rollback -d moved');
     assert.equal(await spy.gotLogin('moved'), false);
     assert.match(
       await host.shell('docker service ps --no-trunc moved'),
@@ -139,8 +139,11 @@ export async function assertKeys(host: Host): Promise<void> {
 
 export async function assertTimeline(host: Host, { api }: Answers): Promise<void> {
   const { Entries } = api['/skein/timeline'] as Timeline;
+  await eventually('the manager leads', () => host.shell('docker node ls'));
+  await host.shell('docker service rm site');
   const now = await host.get<Timeline>('/skein/timeline');
-  assert.partialDeepStrictEqual(now.Entries, Entries);
+  assert.deepEqual(now.Entries.slice(0, Entries.length), Entries);
+  assert.partialDeepStrictEqual(now.Entries.slice(Entries.length), [{ Kind: 'service-removed', Services: ['site'] }]);
   assert.deepEqual(now.Warnings, []);
 }
 
@@ -148,6 +151,6 @@ export async function assertTimeline(host: Host, { api }: Answers): Promise<void
 export async function assertCertificate(host: Host, { api, certificate }: Answers): Promise<void> {
   const [tag = ''] = (api['/skein/https'] as HttpsStatus).Settings.Image.split('@');
   await host.loadProxy(tag);
-  await host.shell('docker service update -d --constraint-rm node.labels.proxy==yes skein-https');
+  await host.cluster.mustAsync(hostName, 'docker service update -d --constraint-rm node.labels.proxy==yes skein-https');
   assert.equal(await host.certificate(), certificate);
 }

@@ -15,6 +15,8 @@ interface Kept {
 
 const dataObject: Kept = { members: ['ID', 'CreatedAt', 'Spec'] };
 const network = ['Id', 'Name', 'Driver', 'IPAM', 'Labels', 'Attachable', 'Ingress'] as const;
+/** Without `EncryptionConfig`, because only the backup has autolock. */
+const swarmSpec = ['Name', 'Labels', 'Orchestration', 'Raft', 'Dispatcher', 'CAConfig'].map((name) => `Spec.${name}`);
 /** Its other members are defaults, which depend on the release and on the machine. */
 const hostConfig = ['NetworkMode', 'PortBindings', 'RestartPolicy', 'Binds', 'Tmpfs'].map(
   (name) => `HostConfig.${name}`,
@@ -22,7 +24,7 @@ const hostConfig = ['NetworkMode', 'PortBindings', 'RestartPolicy', 'Binds', 'Tm
 
 /** What a backup keeps, by the beginning of a path. */
 export const ofSwarm: Readonly<Record<string, Kept>> = {
-  '/swarm': { members: ['ID', 'CreatedAt', 'Spec', 'JoinTokens', 'TLSInfo'] },
+  '/swarm': { members: ['ID', 'CreatedAt', 'JoinTokens', 'TLSInfo', ...swarmSpec] },
   '/nodes': dataObject,
   '/services': { members: ['ID', 'CreatedAt', 'Spec', 'PreviousSpec', 'Endpoint'] },
   '/secrets': dataObject,
