@@ -91,7 +91,7 @@ for (const release of releases) {
 
     await context.test('all objects are the same', () => assertSameObjects(host, answers, ofSwarm));
     await context.test('a task starts with its secret and its config', () => checks.assertFiles(host, answers, 'echo'));
-    if (host.isSince('0.3.0')) await context.test('a task waits for its data', () => checks.assertWaitsForVolume(host));
+    await context.test('a task waits for its data', () => checks.assertWaitsForVolume(host));
     if (host.isSince('0.5.0'))
       await context.test('the proxy shows the certificate', () => checks.assertCertificate(host, answers));
     // The doctor would report their volumes and images, which no backup has.
