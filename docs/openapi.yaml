@@ -1866,7 +1866,7 @@ components:
               drained:
                 type: boolean
               outdated:
-                description: Its version of Skein, if the leader refuses that.
+                description: The version of Skein in its last session, if the leader refuses that.
                 type: string
               hostAnswers:
                 description: It is down, but its host answers.
@@ -5624,6 +5624,9 @@ components:
         condition:
           description: It has answered, but is too broken to collect its facts.
           $ref: "#/components/schemas/HostCondition"
+        outdated:
+          description: It has answered with this version of Skein, which the swarm refuses.
+          type: string
     SkippedRules:
       description: Firewall rules of other programs that packets skip.
       type: object

@@ -244,7 +244,8 @@ export class Doctor {
     try {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(factsTimeoutMs)]);
       const facts = (await this.#options.queries.ask(nodeId, questions.facts, others, limited)) as HostFacts;
-      if (isOutdatedVersion(facts.product)) return { silent: { ...silent, reason: `it runs Skein ${facts.product}` } };
+      if (isOutdatedVersion(facts.product))
+        return { silent: { ...silent, reason: `it runs Skein ${facts.product}`, outdated: facts.product } };
       const relay = this.#options.queries.relayOf(nodeId);
       return { facts: { ...facts, clockOffsetMs: facts.time - Date.now(), ...(relay !== undefined && { relay }) } };
     } catch (error) {

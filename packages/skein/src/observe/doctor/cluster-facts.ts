@@ -42,7 +42,7 @@ export type ClusterFacts = {
     readonly manager: boolean;
     readonly ready: boolean;
     readonly drained?: boolean;
-    /** Its version of Skein, if the leader refuses that. */
+    /** The version of Skein in its last session, if the leader refuses that. */
     readonly outdated?: string;
     /** It is down, but its host answers. */
     readonly hostAnswers?: boolean;

@@ -253,6 +253,8 @@ export type SilentNode = PeerFacts & {
   readonly busy?: boolean;
   /** It has answered, but is too broken to collect its facts. */
   readonly condition?: HostCondition;
+  /** It has answered with this version of Skein, which the swarm refuses. */
+  readonly outdated?: string;
 };
 
 /** The records of a network on one host. */

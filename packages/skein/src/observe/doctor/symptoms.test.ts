@@ -83,9 +83,21 @@ test('new tasks may refuse some connections, but not most of them, and may not i
   assert.deepEqual(said({ ...withWeb({ skipped: ['traffic'] }), ...counted({ unanswered: 10 }) }), ['pass']);
 });
 
+test('an old release is certain only if the node says so, since it may have been upgraded while it was down', () => {
+  const down = withNode({ outdated: '0.4.0' });
+  const [finding] = reportOn([{ ...healthy, ...down }], symptomChecks).findings;
+  assert.equal(finding?.subject, 'node3 is down');
+  assert.match(finding?.possible?.[0]?.cause ?? '', /still runs Skein 0\.4\.0/);
+  const peer = { nodeId: 'x', hostname: 'node3', address: '172.31.1.7', alive: true, answers: true };
+  assert.deepEqual(said({ ...down, silent: [{ ...peer, reason: 'it runs Skein 0.4.0', outdated: '0.4.0' }] }), [
+    'fail',
+    'node3 runs Skein 0.4.0, and the swarm refuses it',
+    'node3 was not checked',
+  ]);
+});
+
 test('nodes that are down, and managers that are unreachable or locked, fail', () => {
   assert.deepEqual(said(withNode({})), ['fail', 'node3 is down']);
-  assert.deepEqual(said(withNode({ outdated: '0.4.0' })), ['fail', 'node3 runs Skein 0.4.0, and the swarm refuses it']);
   assert.deepEqual(said(withNode({ drained: true })), ['pass', 'node3 is drained and down']);
   assert.deepEqual(said(withNode({ hostname: 'node2' })), ['warn', 'node2 is listed twice, once as down']);
   assert.deepEqual(said(withNode({ manager: true, ready: true, reachable: false })), [

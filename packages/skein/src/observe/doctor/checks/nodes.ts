@@ -1,7 +1,7 @@
 /** Whether all nodes take part in the swarm. */
 import { cloneFile } from '../../../base/swarmkit/clone.ts';
 import { oldestRelease } from '../../../base/swarmkit/features.ts';
-import type { ClusterFacts, HostFacts } from '../facts.ts';
+import type { ClusterFacts, HostFacts, SilentNode } from '../facts.ts';
 import { type Explanation, findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
 import { plural, type View } from '../view.ts';
@@ -54,9 +54,9 @@ const nodeOutdated = findingKind(
     reports: 'a node whose release is too old for the swarm',
     explains: ['control', 'members', 'records', 'tunnel', 'mtu', 'services', 'traffic'],
   },
-  (node: Node, nodes: readonly Node[]) => ({
+  (node: Node, nodes: readonly Node[], version: string) => ({
     ...absenceOf(node, nodes),
-    subject: `${nameOf(node)} runs Skein ${node.outdated}, and the swarm refuses it`,
+    subject: `${nameOf(node)} runs Skein ${version}, and the swarm refuses it`,
     because: `a swarm needs ${oldestRelease} or later on all nodes`,
     remedy: `install the current Skein on ${nameOf(node)}`,
   }),
@@ -175,8 +175,9 @@ function clonesOf(node: Node, nodes: readonly Node[]): Finding[] {
 
 function missingNode(view: View, node: Node, nodes: readonly Node[]): Finding[] {
   const { id, manager, ready, reachable, drained } = node;
-  if (node.outdated && !ready) return [nodeOutdated(node, nodes)];
   if (ready && reachable !== false) return [];
+  const version = silenceOf(view, node)?.outdated;
+  if (version) return [nodeOutdated(node, nodes, version)];
   const host = view.hosts.find((each) => each.node.id === id);
   // Its etcd has a finding of its own.
   if (host && etcdFault(host) && ready) return [];
@@ -186,11 +187,28 @@ function missingNode(view: View, node: Node, nodes: readonly Node[]): Finding[] 
   return [host ? nodeUnheard(view, node, nodes, host) : nodeDown(view, node, nodes)];
 }
 
+const silenceOf = ({ snapshot }: View, node: Node): SilentNode | undefined =>
+  snapshot.silent.find((each) => each.nodeId === node.id || each.address === node.address);
+
+/** Its last session proves nothing: it may have been upgraded since. */
+function withOldRelease(explanation: Explanation, node: Node): Explanation {
+  if (!node.outdated || !explanation.possible) return explanation;
+  const release = {
+    cause: `it still runs Skein ${node.outdated}, which the swarm refuses`,
+    test: `on ${nameOf(node)}: skein --version`,
+    remedy: `install the current Skein on ${nameOf(node)}`,
+  };
+  return { ...explanation, possible: [release, ...explanation.possible] };
+}
+
 function explainAway(view: View, node: Node): Explanation {
-  const silent = view.snapshot.silent.find((each) => each.nodeId === node.id || each.address === node.address);
-  const explanation: Explanation = silent
-    ? explainSilence(view, silent)
-    : { seen: 'neither the leader nor the gossip hears from it', possible: silenceCauses(view, node.address) };
+  const silent = silenceOf(view, node);
+  const explanation = withOldRelease(
+    silent
+      ? explainSilence(view, silent)
+      : { seen: 'neither the leader nor the gossip hears from it', possible: silenceCauses(view, node.address) },
+    node,
+  );
   const mayBeLocked = node.manager && view.snapshot.cluster?.autolock && !silent?.busy;
   if (!mayBeLocked) return explanation;
   // A locked manager is as silent as one that does not run, and its keeper may still answer for it.
