@@ -1,7 +1,6 @@
 /** `cluster remove`: moves a node's volumes, tasks and role to others, and then takes it out of the swarm. */
 import { CommandError } from '../../../base/command-error.ts';
 import type { ClusterVolume, DrainPlan, SwarmNode } from '../../../base/engine-api/index.ts';
-import { EngineError } from '../../../base/engine-client/errors.ts';
 import { sshLabel } from '../../client/managers.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
@@ -151,12 +150,7 @@ async function inspect(
   isForced: boolean,
 ): Promise<Pick<Removal, 'state' | 'drain' | 'volumes' | 'containers'>> {
   const state = await stateOf(node, server);
-  const { Volumes: volumes, Warnings } = await manager
-    .ask((client) => client.get('/skein/volumes'), measureMs)
-    .catch((error: unknown) => {
-      if (!(error instanceof EngineError && error.status === 404)) throw error;
-      throw new CommandError(`the managers' release cannot move volumes: run "${program} cluster upgrade" first`);
-    });
+  const { Volumes: volumes, Warnings } = await manager.ask((client) => client.get('/skein/volumes'), measureMs);
   if (state !== 'member' || !server) return { state, drain: undefined, volumes, containers: [] };
   const plan = await manager.ask(
     (client) => client.get(`/skein/nodes/${node.ID}/drain`, { query: { leaveBehind: isForced } }),
