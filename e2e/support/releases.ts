@@ -19,7 +19,7 @@ export type Release = keyof typeof commits;
 export const releases = Object.keys(commits) as Release[];
 
 /** Builds a part of a release, unless an earlier run did. @returns its path. */
-function build(release: Release, part: 'bin/skein' | 'skein.deb' | 'agents.mjs'): string {
+function build(release: Release, part: 'bin/skein' | 'skein.deb'): string {
   const commit = commits[release];
   if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0)
     throw new Error(`this test builds commit ${commit}, which this clone lacks: run "git fetch --unshallow"`);
@@ -36,6 +36,3 @@ export const releaseBinary = (release: Release): string => build(release, 'bin/s
 
 /** @returns the Debian package of a release. The preview had none. */
 export const releasePackage = (release: Exclude<Release, 'preview'>): string => build(release, 'skein.deb');
-
-/** @returns the benchmark's simulated workers, with the agent of 0.2.0. */
-export const releaseAgents = (): string => build('0.2.0', 'agents.mjs');
