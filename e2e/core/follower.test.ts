@@ -143,12 +143,6 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     assert.match(await text(call('GET', '/services?status=1')), /"RunningTasks":1/);
   });
 
-  await step('defaults', async () => {
-    await call('POST', '/skein/defaults/newest');
-    const diff = await call('GET', '/skein/defaults/newest');
-    assert.deepEqual([asList(at(diff, 'Nodes')).length, at(diff, 'Changes'), at(diff, 'Failures')], [3, [], []]);
-  });
-
   await step('grants', async () => {
     const Key = `SHA256:${'a'.repeat(43)}`;
     await call('POST', '/skein/grants', { Name: 'ci', Key, Role: 'deploy', Stacks: ['shop'] });

@@ -95,10 +95,12 @@ services:
     const second = await running('stuck_mounts');
     assert.match(second, /^\w+$/);
     assert.notEqual(second, first);
-    assert.match(
-      await must(deploy('stuck', '--dry-run')),
-      /^Would not change service stuck_members\nWould not change service stuck_mounts$/,
-    );
+    // Docker's client writes no record of writers.
+    assert.deepEqual((await must(deploy('stuck', '--dry-run'))).split('\n'), [
+      'Would not change service stuck_members',
+      'Would update service stuck_mounts without a restart',
+      '  Labels[skein.stack.writers]: added',
+    ]);
     await must(deploy('stuck', '--detach=true', 'docker'));
     // This waits for a task of the current spec.
     await must('docker service scale stuck_mounts=1');

@@ -56,7 +56,7 @@ describe('the docker CLI', { skip: !hasDockerCli && 'no docker CLI here' }, () =
     const { stdout } = await works('version');
     assert.match(
       stdout,
-      /Server: Skein 0\.1\.0\n Engine:\n {2}Version: +0\.1\.0\n {2}API version: +1\.52 \(minimum version 1\.24\)/,
+      /Server: Skein 0\.1\.0\n Engine:\n {2}Version: +29\.0\.0\+skein\n {2}API version: +1\.52 \(minimum version 1\.24\)/,
     );
     const info = await works('info');
     assert.equal(info.stderr, '');
