@@ -63,6 +63,9 @@ systemctl daemon-reload; systemctl restart skein`);
   await context.test('both go on when the files are corrected', async () => {
     await one.run(`set -e; ${inUtf8} >'/etc/skein/other file.json'; dpkg --configure skein`);
     await two.run(`${inUtf8} >/etc/skein/daemon.json`);
+    // The upgrade refuses a worker that the restarted manager has not heard yet.
+    const states = () => one.run("skein node ls --format '{{.Status}}'");
+    await eventually('both nodes are ready', async () => (await states()) === 'Ready\nReady\n', commandMs, 1_000);
     assert.match(await laptop.run(upgrade, commandMs), /node2: upgraded\n.*exit code 0\n$/s);
     const version = (await laptop.run('skein --version')).trim().split(' ').at(-1);
     for (const each of await onAll(answer)) assert.equal(each, `${version} [city=Köln]\n`);
