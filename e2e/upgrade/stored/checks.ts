@@ -45,9 +45,11 @@ export async function assertPortsAndNames(host: Host): Promise<void> {
   ] as const) {
     const address = (await host.running(target)).NetworkSettings.Networks[network]?.IPAddress;
     const lookUp = `nsenter -t ${(await host.running(from)).State.Pid} -n busybox nslookup -type=a ${name}. 127.0.0.11`;
-    await eventually(`${from} finds ${name} at ${address}`, async () =>
-      (await host.shell(lookUp)).split('\n').includes(`Address: ${address}`),
-    );
+    const found = await eventually(`${from} finds ${name} at ${address}`, async () => {
+      const addresses = (await host.shell(lookUp)).match(/(?<=^Address: ).*/gm);
+      return addresses?.some((each) => each === address) && addresses;
+    });
+    assert.deepEqual(found, [address], `${name} has no address from before the reboot`);
   }
 }
 

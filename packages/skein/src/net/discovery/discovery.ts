@@ -140,15 +140,15 @@ class NameService implements Discovery {
 
   withdraw(endpointId: string): void {
     const own = this.#own.get(endpointId);
-    if (own === undefined) {
-      // The container has ended while no daemon ran.
-      if (this.#unconfirmed.has(endpointId)) this.#forget(endpointId);
-      return;
-    }
+    if (own === undefined) return;
     this.#own.delete(endpointId);
     this.#remembered?.set(endpointId, own.endpoint.networkId, undefined);
     this.#names.delete(endpointId);
     this.#erase(own.endpoint);
+  }
+
+  forgetAddress(networkId: string, address: string): void {
+    for (const id of [...this.#names.at(networkId, address)]) if (this.#unconfirmed.has(id)) this.#forget(id);
   }
 
   settled(): Promise<void> {

@@ -49,8 +49,12 @@ test('the next daemon forgets the names of containers that are gone', async () =
   await before[Symbol.asyncDispose]();
   await using again = localDiscovery(names.host, options);
   await again.attach(names.resolver());
-  again.withdraw(endpoint(3).id);
+  again.forgetAddress(network.id, '10.0.1.3');
   assert.deepEqual(data(await names.ask('A', 'test')), ['10.0.1.4']);
+  again.publish(endpoint(5));
+  again.forgetAddress(network.id, '10.0.1.5');
+  assert.deepEqual(data(await names.ask('A', 'test')).sort(), ['10.0.1.4', '10.0.1.5'], 'a new record stays');
+  again.withdraw(endpoint(5).id);
   again.leaveCluster();
   assert.equal((await names.ask('A', 'test')).rcode, 'SERVFAIL', 'a host without a swarm has no other names');
 });

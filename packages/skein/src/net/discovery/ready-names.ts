@@ -40,10 +40,15 @@ export class ReadyNames {
     this.#put(id, undefined);
   }
 
+  /** @returns the IDs of all endpoints with this address. */
+  at(networkId: string, address: string): readonly string[] {
+    return this.#idsByPlace.get(`${networkId} ${address}`) ?? [];
+  }
+
   /** @returns the IDs of all endpoints with this one's address, including its own. */
   sharingAddress(id: string): readonly string[] {
     const known = this.#known.get(id);
-    return (known && this.#idsByPlace.get(placeOf(known))) ?? [];
+    return known ? this.at(known.networkId, known.record.endpointIp) : [];
   }
 
   #put(id: string, fact: Ready | undefined): void {

@@ -188,6 +188,8 @@ export interface Discovery extends AsyncDisposable {
   awaitReaders(endpointId: string): Promise<void>;
   /** Deletes the record. */
   withdraw(endpointId: string): void;
+  /** Forgets the names that an earlier daemon knew for a container's address. Its endpoint IDs were other ones. */
+  forgetAddress(networkId: string, address: string): void;
   /** Resolves when this host's containers get the names as they are now. Never rejects. */
   settled(): Promise<void>;
   /** For diagnosis. @throws Error if the name server does not answer. */

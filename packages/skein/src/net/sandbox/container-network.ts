@@ -329,7 +329,7 @@ export class ContainerNetwork implements Disposable {
       record && record.ports.length > 0
         ? [this.#topology.portTarget(record, 'ipv4'), this.#topology.portTarget(record, 'ipv6')]
         : [];
-    for (const { id } of record ? this.#topology.endpoints(record) : []) discovery.withdraw(id);
+    if (record !== undefined) this.#withdrawAll(record);
     if (record !== undefined) this.#former.add(this.#topology.hostAddresses(record));
     await this.#stopServing(containerId);
     await overlay.detach(containerId);
@@ -432,6 +432,16 @@ export class ContainerNetwork implements Disposable {
   [Symbol.dispose](): void {
     this.#scopeFollower[Symbol.dispose]();
     this.#ports[Symbol.dispose]();
+  }
+
+  #withdrawAll(record: SandboxRecord): void {
+    const { discovery } = this.#options;
+    for (const { id } of this.#topology.endpoints(record)) discovery.withdraw(id);
+    // The overlay has no endpoint of a container that ended while no daemon ran, as in a reboot.
+    for (const place of record.spec.networks) {
+      const address = place.kind === 'overlay' ? place.address : record.bridgeEndpoints[place.networkId]?.address;
+      if (address !== undefined) discovery.forgetAddress(networkIdOf(place), plainAddress(address));
+    }
   }
 
   #withdrawDropped(before: SandboxRecord, after: SandboxRecord): void {
