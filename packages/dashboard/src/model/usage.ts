@@ -50,7 +50,7 @@ export function serviceReadings(
   const tasks = nodes.flatMap(({ usage }) => usage?.tasks ?? []);
   const reasons = nodes
     .filter(({ usage }) => usage?.tasks === undefined)
-    .map(({ hostname, problem }) => `${hostname}: ${problem}`);
+    .map(({ hostname, problem = 'it has measured no task' }) => `${hostname}: ${problem}`);
   const textOf = (key: 'memoryBytes' | 'cpus', format: (amount: number) => string): string => {
     const limit = limits[key];
     const sum = tasks.reduce((total, task) => total + task[key], 0);

@@ -3,6 +3,7 @@ import { clone } from '@bufbuild/protobuf';
 import { isSystemPath } from '../../base/host/system-path.ts';
 import type { Logger } from '../../base/index.ts';
 import { declarationIn, declare, skeinLabels } from '../../base/labels/index.ts';
+import { stackLabel } from '../../base/policy/index.ts';
 import { hasPlugin } from '../../base/swarmkit/features.ts';
 import { type Cluster, type Service, ServiceSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
@@ -14,7 +15,6 @@ import { holdersOf, rivalsOf } from './writers/rivals.ts';
 /** The value of `Cluster.defaultsRelease` once this is done. */
 export const upgradedTo = '0.6.0';
 
-const stackLabel = 'com.docker.stack.namespace';
 const labelsOf = (spec: ServiceSpec | undefined): Record<string, string> => spec?.annotations?.labels ?? {};
 
 /**
