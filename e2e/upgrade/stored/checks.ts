@@ -1,4 +1,4 @@
-/** What has to hold on a host that has opened a recording. */
+/** These functions check a host that has opened a recording. */
 import assert from 'node:assert/strict';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -22,7 +22,7 @@ const hostConfig = ['NetworkMode', 'PortBindings', 'RestartPolicy', 'Binds', 'Tm
   (name) => `HostConfig.${name}`,
 );
 
-/** What a backup keeps, by the beginning of a path. */
+/** A backup keeps these members of the API's answers. Each key is the beginning of a path. */
 export const ofSwarm: Readonly<Record<string, Kept>> = {
   '/swarm': { members: ['ID', 'CreatedAt', 'JoinTokens', 'TLSInfo', ...swarmSpec] },
   '/nodes': dataObject,
@@ -34,7 +34,7 @@ export const ofSwarm: Readonly<Record<string, Kept>> = {
   '/skein/https': { list: 'Routes', members: ['Name', 'Port', 'ServiceID', 'Certificate'] },
 };
 
-/** What a data root keeps as well. */
+/** A data root also keeps these. */
 export const ofHost: Readonly<Record<string, Kept>> = {
   '/networks': { members: network },
   '/volumes': { list: 'Volumes', members: ['Name', 'Driver', 'Labels', 'Mountpoint'] },

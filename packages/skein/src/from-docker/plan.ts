@@ -48,7 +48,7 @@ export interface Plan {
   readonly swarm: SwarmState | undefined;
   /** The keys that Skein's configuration file gets. */
   readonly settings: readonly string[];
-  /** What Skein does unlike dockerd from then on. */
+  /** Each line names a default of Skein that differs from dockerd's. */
   readonly defaults: readonly string[];
   /** In bytes, at Skein's data root. */
   readonly space: { readonly needed: number; readonly free: number };

@@ -252,8 +252,9 @@ export class Manager implements AsyncDisposable {
 
   /**
    * Connects to the leader's engine, for as long as it leads.
-   * @returns undefined if this manager leads. @throws RpcError if there is no leader before the signal aborts,
-   * SkeinError FailedPrecondition if its release is too old.
+   * @returns undefined if this manager leads.
+   * @throws RpcError if the signal aborts before a manager leads.
+   * @throws SkeinError FailedPrecondition if the leader's release is too old.
    */
   async connectLeader(signal: AbortSignal): Promise<Duplex | undefined> {
     const found = await this.#leader.find(signal);

@@ -40,7 +40,7 @@ async function sendOutput(channel: Channel, words: readonly string[]): Promise<v
   await sendStream(channel, untilEnded(stdout, ended));
 }
 
-/** Sends the offer, and the files whose inode has changed. It adds all large files. */
+/** Sends the offer, the files whose inode has changed, and all large files. */
 export async function sendChanges(
   channel: Channel,
   { Mountpoint: path, Labels: labels, CreatedAt: createdAt }: Volume,
