@@ -202,7 +202,7 @@ export class Inbox {
     if (known && (known.owner !== self || lTime < known.lTime)) return;
     if (known && !known.deleted) {
       const isSame = type !== 'delete' && Buffer.compare(value, known.value) === 0;
-      if (!isSame) writer.write('update', network, tableName, key, writer.live(known.value));
+      if (!isSame) writer.write('create', network, tableName, key, writer.live(known.value));
     } else if (type !== 'delete' && store.makeRoom(network.id, tableName, key, value)) {
       writer.write('delete', network, tableName, key, writer.tombstone(new Uint8Array(value)));
     }

@@ -249,11 +249,17 @@ export class NetworkDB implements AsyncDisposable {
 
   /** Writes a new entry. Throws `NetworkDBError`: not-attached, exists, full. */
   createEntry(table: string, networkId: string, key: string, value: Uint8Array): void {
-    const { store } = this.#context;
+    if (this.getEntry(table, networkId, key)) throw new NetworkDBError('exists', `${table} ${key} already exists`);
+    this.setEntry(table, networkId, key, value);
+  }
+
+  /**
+   * Writes an entry, which may exist. It travels as a new one, because dockerd's watchers take every update for a withdrawal,
+   * or ignore it. Throws `NetworkDBError`: not-attached, full.
+   */
+  setEntry(table: string, networkId: string, key: string, value: Uint8Array): void {
     const network = this.#attachedTo(networkId);
-    const known = store.get(networkId, table, key);
-    if (known && store.isVisible(known)) throw new NetworkDBError('exists', `${table} ${key} already exists`);
-    if (!store.makeRoom(networkId, table, key, value))
+    if (!this.#context.store.makeRoom(networkId, table, key, value))
       throw new NetworkDBError('full', `network ${networkId} has no room for an entry of ${value.length} bytes`);
     this.#writer.write('create', network, table, key, this.#writer.live(value));
   }

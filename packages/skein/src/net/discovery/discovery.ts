@@ -8,7 +8,7 @@ import type { EndpointRecord } from './gen/agent_pb.js';
 import { ListedNames } from './listed-names.ts';
 import type { NameServer } from './name-server/types.ts';
 import { ReadyNames } from './ready-names.ts';
-import { decodeRecord, encodeRecord, endpointTable, recordGraceMs, recordOf } from './records.ts';
+import { decodeRecord, encodeRecord, endpointTable, recordGraceMs, recordOf, writeRecord } from './records.ts';
 import { RememberedNames } from './remembered.ts';
 import { StartingNames } from './starting.ts';
 import type { Discovery, PublishedEndpoint, QueryReport, Resolver, ServiceList } from './types.ts';
@@ -188,15 +188,11 @@ class NameService implements Discovery {
     this.#write(endpoint, record);
   }
 
-  /** Writes the record to gossip if it has changed. */
   #write({ id, networkId, local }: PublishedEndpoint, record: EndpointRecord): void {
     const db = this.#gossip?.db;
     if (db === undefined || local === true) return;
-    const value = encodeRecord(record);
     try {
-      const present = db.getEntry(endpointTable, networkId, id);
-      if (present === undefined) db.createEntry(endpointTable, networkId, id, value);
-      else if (!Buffer.from(value).equals(present)) db.updateEntry(endpointTable, networkId, id, value);
+      writeRecord(db, networkId, id, record);
     } catch (cause) {
       const message = `cannot publish ${record.name} on network ${networkId}: ${errorText(cause)}`;
       throw new SkeinError('FailedPrecondition', message, { cause });

@@ -7,7 +7,7 @@ import { isIPv4 } from 'node:net';
 import { create } from '@bufbuild/protobuf';
 import { type NetworkDB, parseAddress } from '@skein/gossip';
 import { type EndpointRecord, EndpointRecordSchema } from './gen/agent_pb.js';
-import { decodeRecord, encodeRecord, endpointTable } from './records.ts';
+import { decodeRecord, endpointTable, writeRecord } from './records.ts';
 
 const keeperPrefix = 'keeper-';
 
@@ -75,12 +75,7 @@ export function publishKept(gossip: NetworkDB, networkId: string, own: readonly 
   const rivals = new Set(yields ? otherDaemons(gossip) : []);
   const others = entries.filter(({ owner }) => rivals.has(owner)).flatMap(({ value }) => decodeRecord(value) ?? []);
   const wanted = lastResort(own, others);
-  for (const [key, record] of wanted) {
-    const value = encodeRecord(record);
-    const present = gossip.getEntry(endpointTable, networkId, key);
-    if (present === undefined) gossip.createEntry(endpointTable, networkId, key, value);
-    else if (Buffer.compare(value, present) !== 0) gossip.updateEntry(endpointTable, networkId, key, value);
-  }
+  for (const [key, record] of wanted) writeRecord(gossip, networkId, key, record);
   for (const { key, owner } of entries)
     if (owner === gossip.nodeName && !wanted.has(key)) gossip.deleteEntry(endpointTable, networkId, key);
 }

@@ -1,5 +1,6 @@
 /** Encodes and decodes the EndpointRecords in gossip's `endpoint_table`. */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import type { NetworkDB } from '@skein/gossip';
 import { type EndpointRecord, EndpointRecordSchema, PortConfig_Protocol } from './gen/agent_pb.js';
 import type { PublishedEndpoint } from './types.ts';
 
@@ -55,6 +56,16 @@ function portsOf({ ingressPorts }: PublishedEndpoint) {
 }
 
 export const encodeRecord = (record: EndpointRecord): Uint8Array => toBinary(EndpointRecordSchema, record);
+
+/** Writes a record to gossip if it has changed. @throws NetworkDBError */
+export function writeRecord(gossip: NetworkDB, networkId: string, key: string, record: EndpointRecord): void {
+  const value = encodeRecord(record);
+  const present = gossip.getEntry(endpointTable, networkId, key);
+  if (present !== undefined && Buffer.compare(value, present) === 0) return;
+  // dockerd disables a task only for an update, and ignores all other updates, even if it has missed the first record.
+  if (present !== undefined && record.serviceDisabled) gossip.updateEntry(endpointTable, networkId, key, value);
+  else gossip.setEntry(endpointTable, networkId, key, value);
+}
 
 /** @returns the record, or undefined if the bytes are invalid. Other nodes wrote them. */
 export function decodeRecord(value: Uint8Array): EndpointRecord | undefined {

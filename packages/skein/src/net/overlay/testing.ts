@@ -86,9 +86,10 @@ export class TestNode {
     this.#gossip.broadcast({ type: 'create', table, networkId, key, value, owner: this.nodeName });
   }
 
-  updateEntry(table: string, networkId: string, key: string, value: Uint8Array): void {
+  setEntry(table: string, networkId: string, key: string, value: Uint8Array): void {
+    const type = this.#gossip.entries.has(`${networkId}/${table}/${key}`) ? 'update' : 'create';
     this.#gossip.entries.set(`${networkId}/${table}/${key}`, { owner: this, value });
-    this.#gossip.broadcast({ type: 'update', table, networkId, key, value, owner: this.nodeName });
+    this.#gossip.broadcast({ type, table, networkId, key, value, owner: this.nodeName });
   }
 
   async sendEntry(): Promise<void> {}

@@ -89,8 +89,8 @@ export class PeerExchange {
     });
     const value = toBinary(PeerRecordSchema, record);
     const before = records.get(id);
-    if (before === undefined) this.#gossip.createEntry(peerTable, networkId, id, value);
-    else if (Buffer.compare(before, value) !== 0) this.#gossip.updateEntry(peerTable, networkId, id, value);
+    if (before === undefined || Buffer.compare(before, value) !== 0)
+      this.#gossip.setEntry(peerTable, networkId, id, value);
     records.set(id, value);
   }
 
