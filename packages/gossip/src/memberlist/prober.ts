@@ -124,10 +124,11 @@ export class Prober {
   /** The ping, and the suspicion if there is one, so that the target can refute at once. */
   #pingParts(seqNo: number, target: Member): Part[] {
     const ping = toPart({ type: 'ping', body: this.#ping(seqNo, target.name) });
-    if (target.state !== 'suspect') return [ping];
-    const { self } = this.#options.membership;
-    const body = { incarnation: target.incarnation, node: target.name, from: self.name };
-    return [ping, toPart({ type: 'suspect', body })];
+    return target.state === 'suspect' ? [ping, this.#accusation(target)] : [ping];
+  }
+
+  #accusation({ incarnation, name }: Member): Part {
+    return toPart({ type: 'suspect', body: { incarnation, node: name, from: this.#options.membership.self.name } });
   }
 
   #ping(seqNo: number, node: string): Ping {
@@ -219,14 +220,18 @@ export class Prober {
   }
 
   #pingForOther(from: Address, request: IndirectPing): void {
-    const { clock, config } = this.#options;
+    const { clock, config, membership } = this.#options;
     if (this.#pending.size >= MAX_PENDING) return;
     const origin = replyAddress(request.sourceAddr, request.sourcePort, from);
     const seqNo = this.#nextSequence();
     const timer = clock.setTimeout(() => {
       this.#pending.delete(seqNo);
       if (!request.nack || this.#closed) return;
-      this.#options.send(origin, [toPart({ type: 'nackResp', body: { seqNo: request.seqNo } })]);
+      const parts = [toPart({ type: 'nackResp', body: { seqNo: request.seqNo } })];
+      // The asker has missed every broadcast of this death. Nobody probes the dead, so nobody else confirms its suspicion.
+      const member = membership.get(request.node);
+      if (member && !isLiving(member)) parts.push(this.#accusation(member));
+      this.#options.send(origin, parts);
     }, config.probeTimeout * NACK_SHARE);
     this.#pending.set(seqNo, {
       ack: () => {
