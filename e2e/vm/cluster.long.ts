@@ -12,6 +12,7 @@ import { laterPackage, rentServers } from './rented.ts';
 
 const commandMs = 900_000;
 const settleMs = 120_000;
+const backup = '/var/lib/skein/swarm/before-upgrade.tar';
 
 /** Records what ssh is told to run: its arguments, and the scripts on its input. */
 const recordSsh = `cat >/usr/local/bin/ssh <<'END'
@@ -180,16 +181,15 @@ ${service} --name client --mode global ubuntu sh -c 'while :; do timeout 10 wget
     assert.equal(await laptop.run('skein service logs client'), '');
     assert.equal(await laptop.run(tasks), before);
     for (const line of await nodes('{{.EngineVersion}}')) assert.match(line, /\.1$/);
-    assert.match(
-      await laptop.run('stat -c %a .docker/skein-backups/*; tar -tf .docker/skein-backups/*'),
-      /^600\n.*store\.db/s,
-    );
+    assert.equal(await laptop.run("find .docker -name '*.tar*'"), '');
+    for (const server of first)
+      assert.match(await server.run(`stat -c %a ${backup}; tar -tf ${backup}`), /^600\n.*store\.db/s);
     await laptop.run('skein swarm update --autolock=false; skein service rm client');
   });
 
   await step('upgrade stops at a host that does not come back', async () => {
     await laptop.run(laterPackage('broken.deb', '2', "sed -i '2i exit 1' usr/lib/skein/bin/skeind"));
-    const output = await exits(1, `${upgrade} --package broken.deb --backup before.tar`);
+    const output = await exits(1, `${upgrade} --package broken.deb`);
     const [, name] = /The upgrade has stopped at (node.), and has not touched node., node.\./.exec(output) ?? [];
     const broken = first.find((server) => server.name === name) ?? assert.fail(output);
     const healthy = first.filter((server) => server !== broken);
@@ -197,7 +197,7 @@ ${service} --name client --mode global ubuntu sh -c 'while :; do timeout 10 wget
     const again = `skein -H ssh://root@${healthy[0]?.name} cluster upgrade --package broken.deb`;
     assert.match(await exits(1, again), new RegExp(`the daemon of ${name} does not answer`));
     await broken.run('apt-get install -y --allow-downgrades /var/cache/skein/*.1_*.deb');
-    await laptop.run('tar -tf before.tar');
+    await broken.run(`tar -tf ${backup}`);
     await eventually(
       'the doctor passes again',
       () => laptop.run('skein doctor --only nodes,services'),
@@ -288,15 +288,16 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
     await exits(1, 'skein cluster upgrade --package skein.deb </dev/null'),
     /the only manager will be locked/,
   );
-  const upgrade = 'skein cluster upgrade --package skein.deb --backup before.tar <key';
+  const upgrade = 'skein cluster upgrade --package skein.deb <key';
   await interrupt(upgrade, 'node2: installing');
-  const backup = await laptop.run('sha256sum before.tar');
+  const backupSum = () => servers[0]?.run(`sha256sum ${backup}`);
+  const saved = await backupSum();
   // As in a context that 0.3.0 has saved.
   await laptop.run('sed -i s/SkeinManagers/Unknown/ .docker/contexts/meta/*/meta.json');
   const resumed = await exits(0, upgrade);
   assert.doesNotMatch(resumed, /node1: installing/);
   assert.match(resumed, /"shop" now knows all managers/);
-  assert.equal(await laptop.run('sha256sum before.tar'), backup);
+  assert.equal(await backupSum(), saved);
   const version = (await laptop.run('skein --version')).trim().split(' ')[2];
   assert.deepEqual(await nodes('{{.EngineVersion}}'), [`node1 ${version}`, `node2 ${version}`]);
 

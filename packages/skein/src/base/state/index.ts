@@ -11,7 +11,7 @@ export { convert } from './convert.ts';
 export { type Damage, DamagedState, damagedSuffix } from './damage.ts';
 export { databaseFiles, readDatabase } from './database.ts';
 export { hostFormat } from './format.ts';
-export { dataNames, isOwnName, type Layout, layoutOf } from './layout.ts';
+export { dataNames, isOwnName, type Layout, layoutOf, upgradeBackupFile } from './layout.ts';
 export { lockDataRoot, lockHolder } from './lock.ts';
 export { json, namesIn, readStored } from './reader.ts';
 export { isVacant, removeDirectory, setAsideIn } from './removal.ts';

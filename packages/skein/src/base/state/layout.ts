@@ -37,6 +37,9 @@ export function layoutOf(dataRoot: string) {
   } as const;
 }
 
+/** `cluster upgrade` writes this file to each manager's `swarm`. */
+export const upgradeBackupFile = 'before-upgrade.tar';
+
 export type Layout = ReturnType<typeof layoutOf>;
 
 const relative = layoutOf('');

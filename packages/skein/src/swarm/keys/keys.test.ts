@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DataKeys, formatUnlockKey, isLocked, ManagerKeys, newUnlockKey, parseUnlockKey } from './index.ts';
+import { upgradeBackupFile } from '../../base/state/index.ts';
+import { DataKeys, formatUnlockKey, isLocked, ManagerKeys, newUnlockKey, parseUnlockKey, removeKeys } from './index.ts';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 const key = (fill: number): Uint8Array => new Uint8Array(32).fill(fill);
@@ -90,4 +91,25 @@ test("an unlock key has Docker's form", () => {
   assert.deepEqual(Buffer.from(parseUnlockKey(shown)), Buffer.from(unlockKey));
   for (const wrong of ['', 'SWMKEY-1-', `${shown}=`, shown.slice(0, -1), shown.replace('SWMKEY', 'SWMTKN')])
     assert.throws(() => parseUnlockKey(wrong), { message: 'invalid key string' }, wrong);
+});
+
+test("an upgrade's backup outlives neither its unlock key nor the manager", () => {
+  using directory = temporaryDirectory();
+  const keys = ManagerKeys.open(directory.path);
+  const backup = join(directory.path, upgradeBackupFile);
+  const survives = (change: () => void): boolean => {
+    writeFileSync(backup, '');
+    change();
+    return existsSync(backup);
+  };
+  const changes = {
+    autolock: () => keys.lock(key(1)),
+    restart: () => ManagerKeys.open(directory.path, key(1)).prepare(),
+    rotation: () => keys.lock(key(2)),
+    demotion: () => removeKeys(directory.path),
+  };
+  assert.deepEqual(
+    Object.entries(changes).flatMap(([name, change]) => (survives(change) ? name : [])),
+    ['restart'],
+  );
 });

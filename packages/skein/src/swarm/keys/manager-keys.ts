@@ -1,8 +1,15 @@
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
-import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../../base/state/index.ts';
+import {
+  json,
+  makeDirectoryDurably,
+  readStored,
+  removeDurably,
+  upgradeBackupFile,
+  writeDurablySync,
+} from '../../base/state/index.ts';
 import { DataKeys, dataKeyId, keyBytes, MissingKey, type Sealer } from './data-keys.ts';
 
 const fileName = 'keys.json';
@@ -19,8 +26,9 @@ export function isLocked(directory: string): boolean {
   return 'locked' in (readKeyFile(keysPath(directory)) ?? {});
 }
 
-/** Deletes the keys of a node that is no longer a manager. */
+/** Deletes the keys of a node that is no longer a manager, and the backup that has a copy of them. */
 export function removeKeys(directory: string): void {
+  removeDurably(join(directory, upgradeBackupFile));
   removeDurably(keysPath(directory));
 }
 
@@ -153,6 +161,8 @@ export class ManagerKeys implements Sealer {
     const content = unlockKey
       ? { locked: Buffer.from(sealWith(unlockKey, JSON.stringify(list))).toString(encoding) }
       : { keys: list };
+    // The backup's keys would open without the new unlock key.
+    if (unlockKey && !this.isLockedWith(unlockKey)) removeDurably(join(dirname(this.#path), upgradeBackupFile));
     writeDurablySync(this.#path, JSON.stringify(content));
     this.#keys = keys;
     this.#unlockKey = unlockKey;

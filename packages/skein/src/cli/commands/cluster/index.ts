@@ -82,13 +82,11 @@ const upgrade = command(
   'upgrade [OPTIONS]',
   'Back up the swarm, and upgrade Skein on one host after the other',
   `
-  --backup string  File for the backup (default: in skein-backups, at the location of client config files)
   ${dryRunFlag}
   ${packageFlag}
-  --skip strings   Go on even if these checks of the doctor fail
+  --skip strings  Go on even if these checks of the doctor fail
   `,
-  (context, flags) =>
-    upgradeCluster(context, { ...joinOptions(context, flags), backup: flags.text('backup'), skip: flags.list('skip') }),
+  (context, flags) => upgradeCluster(context, { ...joinOptions(context, flags), skip: flags.list('skip') }),
 );
 
 const reboot = command(

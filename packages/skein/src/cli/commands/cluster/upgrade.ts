@@ -1,14 +1,11 @@
 /** `cluster upgrade`: one host at a time, and only while the cluster is healthy. */
-import { mkdirSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
 import { isOutdatedVersion, wayToUpgrade } from '../../../base/swarmkit/features.ts';
 import type { DoctorReport } from '../../../observe/doctor/index.ts';
-import { settingsPath } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
 import { reportText } from '../doctor.ts';
-import { saveBackup } from '../swarm/backup.ts';
+import { backUpOn } from './backup.ts';
 import { packageObstacles } from './checks.ts';
 import { Daemon } from './daemon.ts';
 import type { Package } from './deb.ts';
@@ -24,11 +21,7 @@ import { teachManagers } from './saved-context.ts';
 import { allOf } from './server.ts';
 import type { Surveyed } from './survey.ts';
 
-const backupMs = 30 * 60_000;
-
 export interface UpgradeOptions extends JoinOptions {
-  /** Empty for the default. */
-  readonly backup: string;
   /** Checks of the doctor. */
   readonly skip: readonly string[];
 }
@@ -39,7 +32,7 @@ interface Member extends Surveyed {
 }
 
 export async function upgradeCluster(context: Context, options: UpgradeOptions): Promise<void> {
-  const { out, environment } = context;
+  const { out } = context;
   const { sources, isDryRun, skip } = options;
   using owner = new DisposableStack();
   const manager = owner.use(new Daemon(context.client.host, context));
@@ -58,15 +51,13 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   }));
   const due = members.filter(({ facts, deb }) => facts.installed !== deb.version || !facts.isCurrent);
   const version = members[0]?.deb.version ?? '';
-  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
-  const wanted = options.backup || settingsPath(environment, 'skein-backups', `swarm-${time}.tar`);
-  // The file of an interrupted run has the only state from before the upgrade.
-  const backup = statSync(wanted, { throwIfNoEntry: false })?.isFile() ? `${wanted}.${time}` : wanted;
+  // A manager that an interrupted run has upgraded keeps its backup, which the former version can open.
+  const keepers = due.filter(({ node, facts, deb }) => isManager(node) && facts.installed !== deb.version);
   out.write('Running the doctor\n');
   let report = await manager.ask((client) => examine(client, skip));
   const steps = [
     ...[...packages.values()].map(({ source }) => `take Skein ${version} from ${source}`),
-    ...(due.length > 0 ? [`save the swarm's state to ${backup}`] : []),
+    ...keepers.map(({ server }) => `save the swarm's state on ${server.name}`),
     ...due.map(({ server, node, facts }) => `upgrade the ${node.Spec?.Role} ${server.name} from ${facts.installed}`),
   ];
   const obstacles = [
@@ -82,8 +73,8 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   }
   const unlockKey = await unlockKeyOf(context, existing);
   await resumably(context, async () => {
-    if (!options.backup) mkdirSync(dirname(backup), { recursive: true, mode: 0o700 });
-    await manager.ask((client) => saveBackup({ client, out }, backup), backupMs);
+    for (const { server } of keepers)
+      out.write(`${server.name}: saved the swarm's state to ${await backUpOn(server)}\n`);
     const lines = new HostLines(context);
     await allOf(due.map(({ server, deb }) => lines.upload(server, deb)));
     out.write('Checking the configuration with the new version\n');

@@ -1,4 +1,4 @@
-import { type Context, command } from '../../command/command.ts';
+import { command } from '../../command/command.ts';
 import { saveDownload } from '../output-file.ts';
 
 const ownerOnly = 0o600;
@@ -7,10 +7,8 @@ export const backup = command(
   'backup FILE',
   "Save a running manager's state to a tar archive",
   '',
-  (context, _flags, [file = '']) => saveBackup(context, file),
+  async ({ client, out }, _flags, [file = '']) => {
+    await saveDownload(file, async () => (await client.call('GET', '/skein/swarm/backup')).body, ownerOnly);
+    out.write(`Saved the swarm's state to ${file}. The file contains the swarm's secrets and keys: protect it.\n`);
+  },
 );
-
-export async function saveBackup({ client, out }: Pick<Context, 'client' | 'out'>, file: string): Promise<void> {
-  await saveDownload(file, async () => (await client.call('GET', '/skein/swarm/backup')).body, ownerOnly);
-  out.write(`Saved the swarm's state to ${file}. The file contains the swarm's secrets and keys: protect it.\n`);
-}
