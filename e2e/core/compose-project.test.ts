@@ -170,13 +170,15 @@ test('a Compose project is deployed, changed and rolled back without a failed re
     must('skein stack rm crash');
   });
 
-  await context.test('a failed migration shows its log, and the application stays as it is', () => {
+  await context.test('a failed migration shows its output, and the application stays as it is', () => {
     const before = tasksOf('web');
     appendFileSync(path('app/schema.sql'), 'alter table missing add note text;\n');
     const { exitCode, stderr } = run(deployAgain);
     assert.equal(exitCode, 1);
-    assert.match(stderr, /^Task shop_migrate\.\w+ failed on node\d: task: non-zero exit \(3\)$/m);
-    assert.match(stderr, /^ {2}\| .*relation "missing" does not exist$/m);
+    assert.match(
+      stderr,
+      /^Task shop_migrate\.\w+ failed on node\d: task: non-zero exit \(3\): last output: .*relation "missing" does not exist$/m,
+    );
     assert.match(stderr, /^Not deployed: shop_web$/m);
     assert.deepEqual(tasksOf('web'), before);
   });

@@ -150,19 +150,22 @@ services:
     );
   });
 
-  await context.test('a task that fails for good ends the waiting, with its error and log', async () => {
-    const command = '[sh, -c, "seq 30 >&2; echo no luck >&2; exit 7"]';
+  await context.test('a task that fails for good ends the waiting, with its error and no password', async () => {
+    const command = '[sh, -c, "seq 30 >&2; echo no luck with $$PW $$(cat /ini) pg://a:b@db >&2; exit 7"]';
+    write('once.ini', 'login = from-a-config');
     write(
       'once.yml',
-      `services: { a: { ${common}, command: ${command}, deploy: { restart_policy: { condition: none } } } }`,
+      `services: { a: { ${common}, command: ${command}, environment: [PW=from-a-variable], configs: [ini], deploy: { restart_policy: { condition: none } } } }
+configs: { ini: { file: once.ini } }`,
     );
     const { exitCode, stderr } = await run(deploy('once', '--detach=false'));
     assert.equal(exitCode, 1);
     assert.match(
       stderr,
-      /^Task once_a\.1 failed on node\d: task: non-zero exit \(7\)\n( {2}\| .*\n){20}\w+: its task failed/m,
+      /^Task once_a\.1 failed on node\d: task: non-zero exit \(7\): last output: .*30 \| no luck with \*\*\* \*\*\* pg:..a:\*\*\*@db\n.*\n\w+: its task failed/m,
     );
-    assert.match(stderr, /^ {2}\| no luck$/m);
+    const [, logs = ''] = /^Its whole log: (.*)$/m.exec(stderr) ?? [];
+    assert.match((await run(logs)).stderr, /no luck with from-a-variable login = from-a-config pg:..a:b@db/);
   });
 
   await context.test('an update that the manager rolls back fails, and stops the services after it', async () => {

@@ -1,5 +1,6 @@
 /** Asks all nodes for their facts, and reports what is wrong. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { quotesUnfiltered, withoutQuotation } from '../base/containers/evidence.ts';
 import { errorText, hasCode, invalid, SkeinError, withTimeout } from '../base/index.ts';
 import { isOutdatedVersion } from '../base/swarmkit/features.ts';
 import type { Queries } from '../swarm/rpc/queries.ts';
@@ -247,7 +248,8 @@ export class Doctor {
       if (isOutdatedVersion(facts.product))
         return { silent: { ...silent, reason: `it runs Skein ${facts.product}`, outdated: facts.product } };
       const relay = this.#options.queries.relayOf(nodeId);
-      return { facts: { ...facts, clockOffsetMs: facts.time - Date.now(), ...(relay !== undefined && { relay }) } };
+      const shown = quotesUnfiltered(facts.product) ? withoutQuotations(facts) : facts;
+      return { facts: { ...shown, clockOffsetMs: facts.time - Date.now(), ...(relay !== undefined && { relay }) } };
     } catch (error) {
       signal.throwIfAborted();
       const busy = error instanceof SkeinError && error.code === 'DeadlineExceeded';
@@ -269,4 +271,13 @@ export class Doctor {
       return undefined;
     }
   }
+}
+
+function withoutQuotations(facts: HostFacts): HostFacts {
+  const bare = <Fact extends { readonly evidence?: string }>(fact: Fact): Fact => ({
+    ...fact,
+    evidence: withoutQuotation(fact.evidence ?? ''),
+  });
+  const strains = facts.strains?.map((each) => (each.starting ? { ...each, starting: bare(each.starting) } : each));
+  return { ...facts, failing: facts.failing?.map(bare) ?? [], strains: strains ?? [] };
 }

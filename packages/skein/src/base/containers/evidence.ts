@@ -5,7 +5,7 @@
 import { constants } from 'node:os';
 import { bytesSize, sizeOf } from '../text/size.ts';
 
-/** Its texts are short, printable, and free of the container's secrets. */
+/** Its texts are short, printable, and have passed `excerptOf`. */
 export interface Evidence {
   /** The end of the last run. */
   readonly exit?: {
@@ -63,3 +63,12 @@ export function memoryLimitIn(evidence: string): number | undefined {
 
 /** @returns a task's error without log lines, which differ between failures that have the same cause. */
 export const withoutOutput = (error: string): string => error.replace(new RegExp(`[:;] ${outputMark}.*`), '');
+
+/** A program's own words follow each of these marks. */
+const quotation = /(?:[:;] |^|failing )(?:last output|health check): .*|(?<=Caddy refuses the \w+): .*/s;
+
+/** @returns the text up to the first words of a program. */
+export const withoutQuotation = (text: string): string => text.replace(quotation, '');
+
+/** Nodes of 0.5.0 hide only secrets in the output that they quote. dockerd quotes none. */
+export const quotesUnfiltered = (version: string | undefined): boolean => version?.startsWith('0.5.') ?? false;

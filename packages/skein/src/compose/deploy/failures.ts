@@ -1,24 +1,19 @@
-/** Reports the tasks that fail while a deployment waits, with their last log lines. */
+/** Reports the tasks that fail while a deployment waits. */
 
-import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
 import { mayFinish } from '../../base/containers/compose-labels.ts';
 import { withoutOutput } from '../../base/containers/evidence.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { BarredTasks } from '../../base/engine-client/barred-tasks.ts';
-import { demultiplex } from '../../base/engine-client/demultiplex.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
 import { isOfLatestRun, isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { LaterChanges } from '../../base/engine-client/services.ts';
-import { errorText, printable } from '../../base/index.ts';
+import { printable } from '../../base/index.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { isJob, modeOf } from './changes.ts';
 import { FailingSlot } from './failing-slot.ts';
 import type { Target } from './target.ts';
 
-const logLines = 20;
-/** The task's node may be gone. */
-const logTimeoutMs = 10_000;
 /** Under `docker compose up`, too, tasks may fail for a while, until the services that they need are ready. */
 export const shortPatienceMs = 60_000;
 /** For stacks without an order, whose tasks rely on restarts. */
@@ -168,32 +163,14 @@ export class Failures {
     if (this.#shown.has(key)) return;
     this.#shown.add(key);
     const node = await this.#names.node(task.NodeID ?? '');
-    const lines = [`Task ${await this.#names.task(task)} failed on ${node}: ${errorOf(task)}`];
-    if (stateOf(task) !== 'rejected') lines.push(...(await this.#logOf(task)));
+    const lines = [`Task ${await this.#names.task(task)} failed on ${node}: ${task.Status?.Err || errorOf(task)}`];
+    // The log itself is not filtered, and a deployment's output often ends up in the log of a CI job.
+    if (stateOf(task) !== 'rejected') lines.push(`Its whole log: skein service logs ${task.ID}`);
     if (stateOf(task) === 'complete')
       lines.push('If it should run only once, set deploy.restart_policy.condition to on-failure.');
     this.#target.reporter.warn(lines.map((line) => printable(line, '\t')).join('\n'));
   }
-
-  async #logOf(task: Task): Promise<string[]> {
-    const query = { stdout: true, stderr: true, tail: logLines };
-    const signal = AbortSignal.any([this.#target.signal, AbortSignal.timeout(logTimeoutMs)]);
-    let log = '';
-    try {
-      const { body } = await this.#target.client.call('GET', `/tasks/${task.ID}/logs`, { query, signal });
-      if (task.Spec?.ContainerSpec?.TTY) log = await readText(body);
-      else
-        await demultiplex(body, async (_stream, piece) => {
-          log += piece.toString();
-        });
-    } catch (error) {
-      this.#target.signal.throwIfAborted();
-      return [`  Its log is unavailable: ${errorText(error)}`];
-    }
-    const lines = log === '' ? [] : log.trimEnd().split(/\r?\n/);
-    return lines.map((line) => `  | ${line}`);
-  }
 }
 
-/** The log is shown separately, and at greater length. */
+/** The same for failures that differ only in their output. */
 const errorOf = (task: Task): string => withoutOutput(task.Status?.Err || 'it exited with code 0');

@@ -164,3 +164,25 @@ test(`each lasting fault sends one pair of messages, whoever leads and however t
   }
   assert.deepEqual(cluster.headlines, expected);
 });
+
+test('an alarm has no output of a program, but the command that shows it', async () => {
+  const possible = [{ cause: 'hunter2 is a script', test: 'head hunter2' }];
+  for (const [cause, rest, more] of [
+    [
+      'task: non-zero exit (1): last output: hunter2',
+      'task: non-zero exit (1)\n',
+      { possible, remedy: 'head hunter2' },
+    ],
+    ['unhealthy container: health check: hunter2; last output: hunter2', 'unhealthy container\n'],
+    ['health check: hunter2', ''],
+    ['failing health check: hunter2', ''],
+    ['Caddy refuses the snippet: hunter2', 'Caddy refuses the snippet\n'],
+  ] as const) {
+    await using cluster = new AlarmedCluster();
+    await during(cluster, 180, { ...missing, cause, ...more });
+    assert.equal(
+      cluster.received[0]?.text.replace(/Sent by .*/, ''),
+      `FAIL: web has no task\n${rest}Output: skein timeline web\n`,
+    );
+  }
+});

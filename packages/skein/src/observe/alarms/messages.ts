@@ -1,5 +1,6 @@
 /** The JSON that the webhook gets. Pure. */
 import * as z from 'zod';
+import { withoutQuotation } from '../../base/containers/evidence.ts';
 import { shortened } from '../../swarm/manager/timeline/index.ts';
 import type { Finding } from '../doctor/index.ts';
 import type { Episode } from './episodes.ts';
@@ -47,7 +48,7 @@ function fieldsOf({ id, severity, subject, services, nodes, since }: Episode, ma
 const headline = ({ state, severity, subject }: Pick<Message, 'state' | 'severity' | 'subject'>): string =>
   `${(state === 'ended' ? state : severity).toUpperCase()}: ${subject}`;
 
-/** @param finding has no secret in its cause. @param symptoms their subjects. */
+/** No filter knows all passwords, so the message quotes no program. @param symptoms their subjects. */
 export function beganMessage(
   episode: Episode,
   finding: Finding,
@@ -56,8 +57,16 @@ export function beganMessage(
 ): Message {
   const fields = { state: 'began', ...fieldsOf(episode, manager) };
   const { cause = '', remedy, possible } = finding;
-  const next = remedy === possible?.[0]?.test ? 'Test for the first cause' : 'Next';
-  const lines = [cause, ...listed(symptoms.map((each) => `Symptom: ${each}`)), remedy && `${next}: ${remedy}`];
+  const own = withoutQuotation(cause);
+  const quotes = own !== cause;
+  const isTest = remedy === possible?.[0]?.test;
+  const lines = [
+    own,
+    ...listed(symptoms.map((each) => `Symptom: ${each}`)),
+    quotes ? `Output: skein timeline ${episode.services[0] ?? ''}`.trim() : '',
+    // Possible causes come from the output, and their tests repeat parts of it.
+    remedy && !(quotes && isTest) ? `${isTest ? 'Test for the first cause' : 'Next'}: ${remedy}` : '',
+  ];
   return { text: textOf([headline(fields), ...lines], manager), ...fields };
 }
 

@@ -92,10 +92,6 @@ export class Term {
     this.#outbox.add(bundled(changes.flatMap((change) => this.#messageOf(change, findings) ?? [])));
   }
 
-  #causeOf({ about, cause = '' }: Finding): string {
-    return this.leader.store.view((tx) => timeline.withoutValuesOf(tx, about?.services ?? [], cause));
-  }
-
   #record(change: Change, findings: readonly Finding[]): void {
     const { recorder, store } = this.leader;
     const { subject, severity, services, nodes: Nodes } = change.episode;
@@ -107,7 +103,7 @@ export class Term {
       recorder.add({ ...about, Kind: 'finding-ended', Level: 'info', Text: `ended: ${subject}` });
     if (change.what !== 'began') return;
     const Level = severity === 'fail' ? 'fail' : 'warn';
-    recorder.add({ ...about, Kind: 'finding-began', Level, Text: subject, Detail: this.#causeOf(change.finding) });
+    recorder.add({ ...about, Kind: 'finding-began', Level, Text: subject, Detail: change.finding.cause ?? '' });
   }
 
   #messageOf(change: Change, findings: readonly Finding[]): Message | undefined {
@@ -116,7 +112,7 @@ export class Term {
     if (change.what !== 'alarm') return undefined;
     const { episode, finding } = change;
     const symptoms = findings.filter(({ symptomOf }) => symptomOf === finding.subject).map(({ subject }) => subject);
-    return beganMessage(episode, { ...finding, cause: this.#causeOf(finding) }, symptoms, hostname);
+    return beganMessage(episode, finding, symptoms, hostname);
   }
 
   /** @returns whether it has tried a message. */

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Evidence } from '../../base/containers/evidence.ts';
 import { hasCode, type Logger, unlessAborted } from '../../base/index.ts';
-import { excerptOf } from './excerpt.ts';
+import { excerptOf, type Inputs } from '../../base/text/excerpt.ts';
 import type { Container } from './lifecycle/container.ts';
 
 /** Enough to get past a stack trace. */
@@ -19,15 +19,25 @@ export async function evidenceOf(container: Container, about: 'exit' | 'health',
   const known = { ...(exit && { exit }), ...(outOfMemory && { outOfMemory }), output: '' };
   const signal = AbortSignal.timeout(timeoutMs);
   try {
-    const secrets = Promise.all(record.files.flatMap(({ source, isConfig }) => (isConfig ? [] : readFile(source))));
-    const [log, hidden] = await unlessAborted(Promise.all([logOf(container, exit?.at, signal), secrets]), signal);
-    const health = probe?.ExitCode ? { code: probe.ExitCode, output: excerptOf(probe.Output, hidden) } : undefined;
-    return { ...known, ...(health && { health }), output: excerptOf(log, hidden) };
+    const [log, inputs] = await unlessAborted(
+      Promise.all([logOf(container, exit?.at, signal), inputsOf(container)]),
+      signal,
+    );
+    const health = probe?.ExitCode ? { code: probe.ExitCode, output: excerptOf(probe.Output, inputs) } : undefined;
+    return { ...known, ...(health && { health }), output: excerptOf(log, inputs) };
   } catch (error) {
     // After a reboot, the secrets are gone. Without them, nobody can tell what the output may show.
     if (!hasCode(error, 'ENOENT')) logger.warn({ err: error, id: record.id }, 'could not read the last output');
     return known;
   }
+}
+
+async function inputsOf({ record: { files, config } }: Container): Promise<Inputs> {
+  const read = (wanted: boolean) =>
+    Promise.all(files.flatMap(({ source, isConfig = false }) => (isConfig === wanted ? readFile(source, 'utf8') : [])));
+  const [secrets, configs] = await Promise.all([read(false), read(true)]);
+  const command = [config.Entrypoint, config.Cmd, config.Healthcheck?.Test].flatMap((words) => words ?? []);
+  return { secrets, configs, variables: config.Env, command };
 }
 
 /** @param until milliseconds since the epoch. Later lines belong to the next run. */

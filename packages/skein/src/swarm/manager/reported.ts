@@ -2,8 +2,10 @@
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { quotesUnfiltered, withoutQuotation } from '../../base/containers/evidence.ts';
 import { rpcInvalid } from '../../base/index.ts';
 import { type DataPathReport, DataPathReportSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -13,6 +15,7 @@ import {
   type Unfitness,
   UnfitnessSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { withoutPasswords } from '../../base/text/excerpt.ts';
 import { keyBytes } from './wireguard.ts';
 
 /** The years 1 to 9999 in seconds since 1970 (protobuf's timestamp.proto). No other time has an RFC 3339 form. */
@@ -40,13 +43,22 @@ export function checkedStatus(status: TaskStatus, now: number): TaskStatus {
   if (TaskState[status.state] === undefined) {
     throw rpcInvalid(`unknown task state ${status.state}`);
   }
-  status.err = status.err.slice(0, maxTextLength);
+  // The error of a start may repeat the command, also on a dockerd.
+  status.err = withoutPasswords(status.err.slice(0, maxTextLength));
   status.message = status.message.slice(0, maxTextLength);
   if (toBinary(TaskStatusSchema, status).length > maxStatusBytes) {
     throw rpcInvalid(`task status is larger than ${maxStatusBytes} bytes`);
   }
   if (status.timestamp !== undefined && !isPrintable(status.timestamp)) status.timestamp = timestampFromMs(now);
   return status;
+}
+
+/** Drops the output that a daemon of 0.5.0 has quoted. After its upgrade, a node reports those errors once more. */
+export function withoutUnfiltered(status: TaskStatus, task: Task, node: Node | undefined): TaskStatus {
+  const err = withoutQuotation(status.err);
+  const isRepeated = status.state > TaskState.RUNNING && task.status?.state === status.state && task.status.err === err;
+  if (!isRepeated && !quotesUnfiltered(node?.description?.engine?.engineVersion)) return status;
+  return { ...status, err, message: withoutQuotation(status.message) };
 }
 
 /** Cuts a long text, and keeps it on one line. */

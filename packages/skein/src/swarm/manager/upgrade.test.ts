@@ -3,8 +3,15 @@ import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../base/index.ts';
 import type { Cluster } from '../../base/swarmkit/gen/objects_pb.js';
-import { PluginDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
-import { setImage, type TestCluster } from './testing/cluster.ts';
+import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  PluginDescriptionSchema,
+  TaskState,
+  TaskStatusSchema,
+  UpdateStatusSchema,
+} from '../../base/swarmkit/gen/types_pb.js';
+import { withoutUnfiltered } from './reported.ts';
+import { serviceSpec, setImage, TestCluster } from './testing/cluster.ts';
 import { label } from './testing/volume-specs.ts';
 import { forms, WritingCluster } from './testing/writing-cluster.ts';
 import { upgradeSwarm } from './upgrade.ts';
@@ -132,4 +139,24 @@ test('a stack with a record stays as it is, and the services of 0.2.0 get the la
     ['blog_db', 'blog_cache'].map((name) => labelsOf(cluster, name)['skein.volumes']),
     ['share', undefined],
   );
+});
+
+test('the output that 0.5.0 has quoted goes, and its nodes do not bring it back', async () => {
+  await using cluster = new TestCluster();
+  const { id } = cluster.control.createService(serviceSpec('web'));
+  cluster.run(2_000);
+  const [task = assert.fail()] = cluster.running();
+  const [bare, err] = ['task: non-zero exit (1)', 'task: non-zero exit (1): last output: hunter2'];
+  const status = create(TaskStatusSchema, { state: TaskState.FAILED, err });
+  cluster.store.update((tx) => {
+    tx.update('task', { ...task, status });
+    tx.update('service', { ...cluster.service(id), updateStatus: create(UpdateStatusSchema, { message: err }) });
+  });
+  makeOld(cluster);
+  upgrade(cluster);
+  const ended = cluster.store.view((tx) => tx.get('task', task.id)) ?? assert.fail();
+  assert.deepEqual([ended.status?.err, cluster.service(id).updateStatus?.message], [bare, bare]);
+  const from = (engineVersion: string, about: typeof task): string =>
+    withoutUnfiltered(status, about, create(NodeSchema, { description: { engine: { engineVersion } } })).err;
+  assert.deepEqual([from('0.5.0', task), from('0.6.0', ended), from('0.6.0', task)], [bare, bare, err]);
 });

@@ -1,5 +1,6 @@
-/** Gives a swarm of an earlier release, or of dockerd, the behaviour of a new one. It changes no task. */
+/** Gives a swarm of an earlier release, or of dockerd, the behaviour of a new one. It restarts no task. */
 import { clone } from '@bufbuild/protobuf';
+import { withoutQuotation } from '../../base/containers/evidence.ts';
 import { isSystemPath } from '../../base/host/system-path.ts';
 import type { Logger } from '../../base/index.ts';
 import { declarationIn, declare, skeinLabels } from '../../base/labels/index.ts';
@@ -26,6 +27,7 @@ export function upgradeSwarm(store: Store, logger: Logger, hostBeganWithWait: bo
   if (cluster === undefined || cluster.defaultsRelease === upgradedTo) return;
   const stacks = store.view((tx) => Map.groupBy(tx.list('service'), ({ spec }) => labelsOf(spec)[stackLabel] ?? ''));
   for (const [name, services] of stacks) if (name) store.update((tx) => upgradeStack(tx, services));
+  forgetOutput(store);
   const waiting = store.update((tx) => {
     const waitsForVolumes = cluster.waitsForVolumes || !hasChosenFollow(tx, cluster, hostBeganWithWait);
     const concerned = tx.list('service').filter((service) => followsVolumesDefault(tx, service));
@@ -33,6 +35,22 @@ export function upgradeSwarm(store: Store, logger: Logger, hostBeganWithWait: bo
     return waitsForVolumes === cluster.waitsForVolumes ? [] : concerned.map(serviceName);
   });
   logger.info({ waiting }, "the swarm has today's defaults; these services now wait for the node of their data");
+}
+
+/** Earlier releases have stored the output of failed tasks with the values of variables and configs. */
+function forgetOutput(store: Store): void {
+  const quotes = (text = ''): boolean => withoutQuotation(text) !== text;
+  for (const { status, ...task } of store.view((tx) => tx.list('task')))
+    if (status && quotes(status.err))
+      store.update((tx) => tx.update('task', { ...task, status: { ...status, err: withoutQuotation(status.err) } }));
+  for (const stored of store.view((tx) => tx.list('service'))) {
+    if (!quotes(stored.updateStatus?.message) && !quotes(stored.scheduleStatus?.failure)) continue;
+    const service = clone(ServiceSchema, stored);
+    const { updateStatus, scheduleStatus } = service;
+    if (updateStatus) updateStatus.message = withoutQuotation(updateStatus.message);
+    if (scheduleStatus) scheduleStatus.failure = withoutQuotation(scheduleStatus.failure);
+    store.update((tx) => tx.update('service', service));
+  }
 }
 
 /**

@@ -1,13 +1,14 @@
 /** Runs Caddy's commands in a container of the proxy. Its admin socket is in that container alone. */
 import type { Readable } from 'node:stream';
-import { printable, unlessAborted, withTimeout } from '../../base/index.ts';
+import { unlessAborted, withTimeout } from '../../base/index.ts';
 import type { Execs } from '../../runtime/container/index.ts';
 import { mountPoint } from './caddyfile.ts';
 
 const commandMs = 15_000;
 /** The end of the output, which has the error. */
 const keptCharacters = 4_000;
-const shownCharacters = 400;
+/** It fits into one line of an excerpt. */
+const shownCharacters = 239;
 
 /** @param file a Caddyfile in the proxy's directory. @returns Caddy's error, or '' for success. */
 export type RunCaddy = (
@@ -53,5 +54,5 @@ function errorIn(output: string): string {
     .replace(/,? import chain:? ?\[.*/, '')
     .replaceAll(new RegExp(`, at ${mountPoint}/(trial|Caddyfile):\\d+`, 'g'), '')
     .replaceAll(new RegExp(`${mountPoint}/snippets/\\w+:`, 'g'), 'line ');
-  return printable(text.length > shownCharacters ? `…${text.slice(-shownCharacters)}` : text);
+  return text.length > shownCharacters ? `…${text.slice(-shownCharacters)}` : text;
 }

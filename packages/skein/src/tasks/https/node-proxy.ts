@@ -12,6 +12,7 @@ import {
   withTimeout,
 } from '../../base/index.ts';
 import type { ProxyConfig } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { excerptOf } from '../../base/text/excerpt.ts';
 import type { MountSpec } from '../../runtime/container/types.ts';
 import type { ProxyReport } from '../../swarm/rpc/index.ts';
 import type { ProxyHost } from '../executor/index.ts';
@@ -115,7 +116,7 @@ export class NodeProxy implements ProxyHost, Disposable {
       const route = { name: 'example.invalid', path: '', serviceId: 'checked', address: '192.0.2.1', port: 80 };
       await this.#options.files.write(snippetFile(snippet), snippet);
       const text = caddyfile({ routes: [route], thumbprint: '' }, new Map([[route.serviceId, snippetFile(snippet)]]));
-      return await this.#validate(containerId, text);
+      return excerptOf(await this.#validate(containerId, text), { configs: [snippet] });
     });
   }
 
@@ -186,9 +187,11 @@ export class NodeProxy implements ProxyHost, Disposable {
       refused = await this.#refusedSnippets(containerId, config, all, loaded.accepted);
       if (refused.size > 0) error = await this.#reload(containerId, loaded, caddyfile(config, closing(all, refused)));
     }
-    if (error !== '') throw new Error(error);
+    const quoted = (text: string): string => excerptOf(text, { configs: Object.values(config.snippets) });
+    if (error !== '') throw new Error(`Caddy refuses the configuration: ${quoted(error)}`);
     const accepted = new Set([...all].flatMap(([serviceId, file]) => (refused.has(serviceId) ? [] : file)));
-    Object.assign(loaded, { wanted, accepted, refusedSnippets: Object.fromEntries(refused) });
+    const refusedSnippets = Object.fromEntries([...refused].map(([serviceId, text]) => [serviceId, quoted(text)]));
+    Object.assign(loaded, { wanted, accepted, refusedSnippets });
   }
 
   /** Adds one snippet after the other. Those that were in use come first, so a conflict is the fault of the new one. */

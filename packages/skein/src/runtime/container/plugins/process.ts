@@ -5,7 +5,9 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { evidenceText } from '../../../base/containers/evidence.ts';
 import { Backoff, errorText, ignoring, paces, waitUntil } from '../../../base/index.ts';
+import { excerptOf } from '../../../base/text/excerpt.ts';
 import { fromContainerd, unlessNotFound } from '../../containerd/client.ts';
 import { Status } from '../../containerd/gen/task_types_pb.js';
 import { isListening } from '../../containerd/supervisor.ts';
@@ -24,7 +26,7 @@ const startMs = 30_000;
 /** Time between SIGTERM and SIGKILL, as in dockerd. */
 const graceMs = 10_000;
 /** The log is emptied when it has outgrown this. */
-const log = { bytes: 10 * 1024 * 1024, lookMs: 60_000 } as const;
+const log = { bytes: 10 * 1024 * 1024, lookMs: 60_000, quotedCharacters: 20_000 } as const;
 
 export type ProcessContext = SpecContext & Pick<Context, 'containerd' | 'logger' | 'closed'>;
 
@@ -78,7 +80,7 @@ export class PluginProcess {
         this.#started = this.#start(plugin, signal);
         await this.#started;
         const { exitCode } = await waitForExit(containerd, { containerId: this.#id, execId: '' }, signal);
-        throw new Error(`it has exited with code ${exitCode}${this.#lastWords()}`);
+        throw new Error(`it has exited with code ${exitCode}${this.#lastWords(plugin)}`);
       } catch (error) {
         if (signal.aborted) return;
         this.#started = Promise.reject(error);
@@ -98,7 +100,7 @@ export class PluginProcess {
     await waitUntil(isOver, startMs, 50, signal);
     if (await isListening(socket)) return;
     const what = (await this.#runs()) ? `it does not listen on ${plugin.Config.Interface.Socket}` : 'it has exited';
-    throw new Error(`${what}${this.#lastWords()}`);
+    throw new Error(`${what}${this.#lastWords(plugin)}`);
   }
 
   /** A shim that does not answer may still have the process. */
@@ -158,9 +160,10 @@ export class PluginProcess {
     ignoring(['ENOENT', 'EIO', 'EROFS'], () => statSync(this.#log).size > log.bytes && truncateSync(this.#log));
   }
 
-  #lastWords(): string {
+  #lastWords({ Settings }: Plugin): string {
     this.#trimLog();
-    const last = existsSync(this.#log) ? readFileSync(this.#log, 'utf8').slice(-300).trim().split('\n').at(-1) : '';
-    return last ? `, and ${this.#log} ends with: ${last}` : '';
+    const end = existsSync(this.#log) ? readFileSync(this.#log, 'utf8').slice(-log.quotedCharacters) : '';
+    const output = excerptOf(end, { variables: Settings.Env, command: Settings.Args });
+    return output && `, see ${this.#log}; ${evidenceText({ output })}`;
   }
 }

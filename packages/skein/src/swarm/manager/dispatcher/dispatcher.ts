@@ -26,7 +26,7 @@ import { runsSkein } from '../group/requirements.ts';
 import { ProxyFeed } from '../https/index.ts';
 import type { ImageOrders } from '../image-orders.ts';
 import { LatestCalls } from '../latest-calls.ts';
-import { checkDescription, checkedStatus, checkedUnfitness } from '../reported.ts';
+import { checkDescription, checkedStatus, checkedUnfitness, withoutUnfiltered } from '../reported.ts';
 import { endsRestoreWait, type RestoreWait } from '../restore-wait.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
 import { isAlive, isAttachment } from '../tasks.ts';
@@ -382,8 +382,11 @@ export class Dispatcher {
       }),
     );
     const now = this.#options.clock.date();
-    const checked = known.map(({ task, status }) => ({ taskId: task.id, status: checkedStatus(status, now) }));
     const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
+    const checked = known.map(({ task, status }) => ({
+      taskId: task.id,
+      status: withoutUnfiltered(checkedStatus(status, now), task, node),
+    }));
     for (const { taskId, status } of checked) this.#batch.add(taskId, afterShutdown(node, taskId, status));
     return {};
   }

@@ -6,7 +6,6 @@ import { type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/
 import { UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent } from '../../store/index.ts';
 import type { Happening } from './book.ts';
-import { withoutEnvironment } from './hidden.ts';
 
 type Fields = Readonly<Record<string, JsonValue | undefined>>;
 
@@ -48,8 +47,7 @@ function imageOf({ spec }: Service): string {
 const replicasOf = ({ spec }: Service): bigint => (spec?.mode.case === 'replicated' ? spec.mode.value.replicas : 0n);
 const isPaused = ({ updateStatus }: Service): boolean =>
   updateStatus?.state === UpdateState.PAUSED || updateStatus?.state === UpdateState.ROLLBACK_PAUSED;
-const reasonOf = ({ updateStatus, spec, previousSpec }: Service): string =>
-  withoutEnvironment(updateStatus?.message ?? '', [spec?.task, previousSpec?.task]);
+const reasonOf = ({ updateStatus }: Service): string => updateStatus?.message ?? '';
 
 /** @param Who is empty if the swarm itself has made the change. */
 export function deploymentOf(event: StoreEvent<'service'>, Who: string): Happening | undefined {

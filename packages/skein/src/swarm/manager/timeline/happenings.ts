@@ -4,7 +4,6 @@ import { NodeStatus_State as NodeState, TaskState } from '../../../base/swarmkit
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import type { Happening } from './book.ts';
 import { deploymentOf, stackOf } from './deployments.ts';
-import { withoutEnvironment } from './hidden.ts';
 
 /** Servers take minutes to boot. With the minute that the mark of a shutdown lasts, they get five. */
 const rebootMs = 240_000;
@@ -31,7 +30,7 @@ function failureOf(tx: ReadTransaction, { object: task, previous }: StoreEvent<'
     Kind: 'task-failed',
     Level: container?.stoppedWithHost ? 'info' : 'warn',
     Text: `a task of ${name} ${container?.stoppedWithHost ? 'was stopped with its host' : ending}`,
-    Detail: withoutEnvironment(err, [task.spec]),
+    Detail: err,
     Services: [name],
     Nodes: hostname ? [hostname] : [],
     Stack: stackOf(labels),

@@ -2,7 +2,6 @@
 export { type Happening, shortened } from './book.ts';
 export { stackOf } from './deployments.ts';
 export { isRebooting } from './happenings.ts';
-export { withoutValuesOf } from './hidden.ts';
 export { nameIn } from './names.ts';
 export { readTimeline } from './pages.ts';
 export { Recorder } from './recorder.ts';

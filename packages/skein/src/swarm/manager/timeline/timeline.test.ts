@@ -7,7 +7,7 @@ import { ContainerStatusSchema, NodeStatus_State, TaskState } from '../../../bas
 import { putInternal } from '../internal-secrets.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 import { limits } from './book.ts';
-import { nameIn, Recorder, readTimeline, webhookOf, withoutValuesOf } from './index.ts';
+import { nameIn, Recorder, readTimeline, webhookOf } from './index.ts';
 import type { TimelineQuery } from './pages.ts';
 
 const hourMs = 3_600_000;
@@ -80,22 +80,6 @@ test('a crash loop is one entry, which is written once a minute', async () => {
   assert.ok(Number(failed?.Count) > 30 && writes <= 12, `${failed?.Count} failures, ${writes} writes`);
 });
 
-test('the values of the environment are hidden, and the output of an unknown container is left out', async () => {
-  await using cluster = new RecordedCluster();
-  const change = (spec: ServiceSpec) => setEnvironment(spec, 'URL=pg://app:hunter2@db/shop', 'DEBUG=1');
-  cluster.deploy(serviceSpec('web', { change }));
-  cluster.run(1_000);
-  const err = 'task: non-zero exit (1): last output: hunter2 is wrong';
-  const [task = assert.fail()] = cluster.running();
-  const status = task.status && { ...task.status, state: TaskState.FAILED, err };
-  cluster.store.update((tx) => tx.update('task', { ...task, status }));
-  cluster.run(2_000);
-  const hidden = 'task: non-zero exit (1): last output: *** is wrong';
-  assert.equal(cluster.timeline().Entries.at(-1)?.Detail, hidden);
-  const causeOf = (name: string): string => cluster.store.view((tx) => withoutValuesOf(tx, [name], err));
-  assert.deepEqual([causeOf('web'), causeOf('standalone')], [hidden, 'task: non-zero exit (1)']);
-});
-
 test('nodes join, go down, come back and leave, also under another leader', async () => {
   await using cluster = new RecordedCluster();
   const setStatus = (status: object) => cluster.changeNode('n2', (node) => Object.assign(node.status ?? {}, status));
@@ -158,18 +142,6 @@ test('a service is found by its ID and after its removal, and a typo is an error
   cluster.recorder.by('alice', () => cluster.control.removeService(id));
   assert.equal(find('web'), 'web');
   assert.throws(() => find('wbe'), /no service "wbe" exists or has existed/);
-});
-
-test('a password in the arguments is hidden', async () => {
-  await using cluster = new RecordedCluster();
-  const spec = serviceSpec('cache');
-  if (spec.task?.runtime.case === 'container')
-    spec.task.runtime.value.args = ['redis --requirepass horse44', '--token=staple55'];
-  cluster.deploy(spec);
-  const shown = cluster.store.view((tx) =>
-    withoutValuesOf(tx, ['cache'], 'exec: "redis --requirepass horse44" staple55'),
-  );
-  assert.equal(shown, 'exec: "redis --requirepass ***" ***');
 });
 
 test('a task that an orderly reboot has stopped is no failure', async () => {
