@@ -30,7 +30,7 @@ const rowsIn = {
     ['sandbox'],
     ['balancer', 'egress'],
     ['overlay', 'discovery', 'flow-cache'],
-    ['local'],
+    ['local', 'user-rules'],
     ['links', 'nftables', 'programs'],
   ],
 };

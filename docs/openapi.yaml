@@ -1698,6 +1698,29 @@ components:
         waitsMs:
           description: "Nothing is lost: the connection waits for a task or for its port, at most for this many milliseconds."
           type: number
+    ClosedPortFacts:
+      description: Published ports that refuse IPv6 clients, because a rule limits them for IPv4.
+      type: object
+      required:
+        - protocol
+        - first
+        - last
+        - links
+        - rule
+      properties:
+        protocol:
+          type: string
+        first:
+          type: number
+        last:
+          type: number
+        links:
+          description: Names of the links whose clients are refused.
+          type: array
+          items:
+            type: string
+        rule:
+          type: string
     ClusterDisks:
       type: object
       required:
@@ -3923,6 +3946,15 @@ components:
                 type: string
         skippedRules:
           $ref: "#/components/schemas/SkippedRules"
+        needyRules:
+          description: Firewall rules that need every packet, so that the flow cache stands back.
+          type: array
+          items:
+            type: string
+        closedForIpv6:
+          type: array
+          items:
+            $ref: "#/components/schemas/ClosedPortFacts"
         repairs:
           description: nft tables of Skein that other programs had changed, and when.
           type: array
@@ -5654,11 +5686,6 @@ components:
                 type: string
               isSelective:
                 type: boolean
-        sampled:
-          description: Rules that need every packet, if the flow cache is in use.
-          type: array
-          items:
-            type: string
         userChains:
           description: "Commands whose chain DOCKER-USER has rules, but is not called: `iptables-legacy`."
           type: array

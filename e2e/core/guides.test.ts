@@ -148,7 +148,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
       }),
 
       together.test('networks, publishing, stack files and policy', async () => {
-        const [filter = ''] = commandsOf('docs/guides/networks.md#filtering-with-docker-user', 1);
+        const [filter = ''] = commandsOf('docs/guides/networks.md#filtering-with-docker-user', 2);
         const published = get(`${addresses.node1}:8080`);
         await type('node1', 'docker run -d --name filtered -p 8080:80 nginx');
         await until('outside', published, /^nginx$/);

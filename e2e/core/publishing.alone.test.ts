@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually, labDefaults } from '../support/cluster.ts';
+import { commandsOf } from '../support/guide.ts';
 import { patienceMs, shell } from '../support/upgrade.ts';
 import { startLab } from './parts.ts';
 
@@ -198,27 +199,48 @@ test('published ports and balancing follow the labels of their services', async 
     assert.equal(tasks(), before);
   });
 
-  await context.test(
-    'the flow cache, if on, takes all kinds of ports past DOCKER-USER, and the doctor says so',
-    async () => {
-      const hostMode = '--name direct --constraint node.hostname==node1 -p mode=host,published=7081,target=80';
-      cluster.must('node1', [...create, ...hostMode.split(' '), 'ubuntu', ...server]);
-      cluster.must('node1', [...'docker run -d --stop-timeout 0 -p 7082:80 ubuntu'.split(' '), ...server]);
-      shell(cluster, 'node1', 'iptables -N DOCKER-USER || true; iptables -I DOCKER-USER -p tcp');
-      const seen = () => Number(shell(cluster, 'node1', 'iptables -vxnL DOCKER-USER 1').trim().split(' ')[0]);
-      for (const port of [7080, 7081, 7082]) {
+  /** Of the mesh, of mode `host` and of a container. */
+  const kindsOfPorts = [7080, 7081, 7082];
+  await context.test('the flow cache, if on, takes all kinds of ports, unless a rule needs every packet', async () => {
+    const hostMode = '--name direct --constraint node.hostname==node1 -p mode=host,published=7081,target=80';
+    cluster.must('node1', [...create, ...hostMode.split(' '), 'ubuntu', ...server]);
+    cluster.must('node1', [...'docker run -d --stop-timeout 0 -p 7082:80 ubuntu'.split(' '), ...server]);
+    const seen = () => Number(shell(cluster, 'node1', 'iptables -vxnL DOCKER-USER 1').trim().split(' ')[0]);
+    for (const quota of ['-m quota --quota 1000000000', '']) {
+      const isCached = labDefaults.cachesFlows && quota === '';
+      shell(cluster, 'node1', `iptables -I DOCKER-USER -p tcp ${quota} -j RETURN`);
+      for (const port of kindsOfPorts) {
         await answers('outside', nodes.node1, port);
         await eventually(`the rule sees what it should of port ${port}`, () => {
           const before = seen();
           cluster.must('outside', [process.execPath, '-e', talker, nodes.node1, `${port}`]);
           const packets = seen() - before;
-          return labDefaults.cachesFlows ? packets > 0 && packets < exchanges : packets >= 2 * exchanges;
+          return isCached ? packets > 0 && packets < exchanges : packets >= 2 * exchanges;
         });
       }
-      assert.match(cluster.must('node1', 'skein info'), labDefaults.cachesFlows ? /Flow Cache: on/ : /Flow Cache: off/);
-      const { stdout } = cluster.run('node1', 'skein doctor');
-      assert.equal(/only a sample of the packets.*DOCKER-USER/s.test(stdout), labDefaults.cachesFlows, stdout);
+      assert.match(cluster.must('node1', 'skein info'), isCached ? /Flow Cache: on/ : /Flow Cache: off/);
+      const { stdout } = cluster.run('node1', 'skein doctor --only ports');
+      assert.equal(/flow\s+cache\s+stands\s+back/.test(stdout), labDefaults.cachesFlows && !isCached, stdout);
       shell(cluster, 'node1', 'iptables -F DOCKER-USER');
+    }
+  });
+
+  await context.test(
+    "the guide's rule for IPv4 closes all kinds of ports for IPv6, and its other rule admits clients",
+    async () => {
+      const [forIpv4 = '', forIpv6 = ''] = commandsOf('docs/guides/networks.md#filtering-with-docker-user', 2);
+      const type = (rule: string) =>
+        shell(cluster, 'node1', kindsOfPorts.map((port) => rule.replace('8080', `${port}`)).join('\n'));
+      for (const port of kindsOfPorts) await answers('outside', ipv6.node1, port);
+      type(forIpv4);
+      for (const port of kindsOfPorts) await closes('outside', ipv6.node1, port);
+      assert.match(
+        cluster.must('node1', 'skein doctor --only ports'),
+        /7080\/tcp refuses IPv6 clients on eth0.*DOCKER-USER/s,
+      );
+      type(forIpv6.replace('2001:db8::/32', ipv6.outside));
+      for (const port of kindsOfPorts) await answers('outside', ipv6.node1, port);
+      shell(cluster, 'node1', 'iptables -F DOCKER-USER; ip6tables -t mangle -F');
     },
   );
 

@@ -66,6 +66,8 @@ async function checkFirewalld(server: Server, outside: Server): Promise<void> {
   assert.deepEqual(await inZone('docker'), ['docker_gwbridge', 'fresh0', 'skein0']);
   await assert.rejects(outside.run(fetch(`${server.address}:8082`)), /No route to host/);
 
+  assert.doesNotMatch(await server.run('nft list tables; skein info'), /skein-\w+-closed|every packet/);
+
   // The user's choice stays.
   await server.run('firewall-cmd --permanent --zone=internal --add-interface=fresh+ && firewall-cmd --reload');
   await allPass();

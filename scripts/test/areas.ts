@@ -115,7 +115,7 @@ export const areas: Readonly<Record<string, Area>> = {
       vm/encryption vm/ipvs vm/kernel vm/nat vm/oldest-kernel vm/systems`),
   },
   balancer: {
-    sources: skein('net/balancer/ net/flow-cache/'),
+    sources: skein('net/balancer/ net/flow-cache/ net/user-rules/'),
     tests: words(`core/balancing core/hosts core/uncached dockerd/beside-dockerd dockerd/clients dockerd/interop-dockerd
       dockerd/interop-skein dockerd/trace faults/application faults/by-name faults/dead-daemon faults/leftovers faults/real-stack
       faults/waiting failures/clients failures/links

@@ -46,6 +46,7 @@ export { formatMac, parseMac } from './mac.ts';
 export { NetworkNamespace } from './namespace.ts';
 export { Conntrack, type ConntrackEntry, type ConntrackFlow } from './netfilter/conntrack.ts';
 export { RulesetGeneration } from './netfilter/generation.ts';
+export { legacyTablesDigest } from './netfilter/legacy-tables.ts';
 export { PacketTrace, type PacketTraceStep } from './netfilter/packet-trace.ts';
 export { watchRuleset } from './netfilter/ruleset-watch.ts';
 export { copiedMark } from './nftables/copied-mark.ts';

@@ -115,10 +115,10 @@ export function setReceiveBuffer(fd: number, bytes: number): void {
   }
 }
 
-/** Reads an option of `size` bytes. */
-export function getSocketOption(fd: number, level: number, name: number, size: number): Uint8Array {
-  const value = new Uint8Array(size);
-  const length = new Uint32Array([size]);
+/** Reads an option. @param room its size in bytes, or a buffer that has the question. */
+export function getSocketOption(fd: number, level: number, name: number, room: number | Uint8Array): Uint8Array {
+  const value = typeof room === 'number' ? new Uint8Array(room) : room;
+  const length = new Uint32Array([value.length]);
   must(`getsockopt ${level}/${name}`, () => c.getsockopt(fd, level, name, value, length));
   return value.subarray(0, length[0]);
 }

@@ -5,6 +5,7 @@ import koffi from 'koffi';
 export const OUTPUT_HANDLE = 1 << 3;
 export const OUTPUT_JSON = 1 << 4;
 export const OUTPUT_ECHO = 1 << 5;
+export const OUTPUT_TERSE = 1 << 11;
 /** nftables/libnftables.h: NFT_DEBUG_NETLINK */
 export const DEBUG_NETLINK = 1 << 3;
 

@@ -12,10 +12,11 @@ import {
   OUTPUT_ECHO,
   OUTPUT_HANDLE,
   OUTPUT_JSON,
+  OUTPUT_TERSE,
 } from './library.ts';
 import { withLowDescriptors } from './low-descriptors.ts';
 import { retire } from './retired.ts';
-import type { NftChain, NftCommand, NftFamily, NftObject, NftTable } from './schema.ts';
+import type { NftChain, NftCommand, NftExpression, NftFamily, NftObject, NftSet, NftTable } from './schema.ts';
 
 /** Errors of the kernel, by their text in the messages of libnftables. */
 const knownErrors = [
@@ -139,14 +140,17 @@ export class Nftables implements Disposable {
   /**
    * Lists a table with its chains, rules, sets and maps. Empty if it does not exist. Equivalent to `nft list table`.
    * A dormant or owned table comes without its own handle, and without named objects such as counters.
+   * @param options.terse leaves out the elements of named sets and maps. A list of banned addresses may have 100,000.
    */
-  list(table: { family: NftFamily; name: string }): NftObject[] {
-    try {
-      return this.#hasOneFlag(table) ? this.#listInParts(table) : this.#list({ table });
-    } catch (error) {
-      if (error instanceof NftablesError && error.code === 'ENOENT') return [];
-      throw error;
-    }
+  list(table: { family: NftFamily; name: string }, { terse = false } = {}): NftObject[] {
+    const flags = terse ? OUTPUT_TERSE : 0;
+    return unlessGone(() => (this.#hasOneFlag(table) ? this.#listInParts(table, flags) : this.#list({ table }, flags)));
+  }
+
+  /** @returns the elements of a set, or the pairs of a map. Empty if it does not exist. */
+  elements(kind: 'set' | 'map', { family, table, name }: Pick<NftSet, 'family' | 'table' | 'name'>): NftExpression[] {
+    const found = unlessGone(() => this.#list({ [kind]: { family, table, name } }));
+    return found.flatMap((object) => (object as Partial<Record<typeof kind, NftSet>>)[kind]?.elem ?? []);
   }
 
   /** Lists all tables with their contents. Equivalent to `nft list ruleset`. */
@@ -188,20 +192,20 @@ export class Nftables implements Disposable {
   }
 
   /** These commands do not print the table itself. */
-  #listInParts({ family, name: table }: { family: NftFamily; name: string }): NftObject[] {
+  #listInParts({ family, name: table }: { family: NftFamily; name: string }, flags: number): NftObject[] {
     const parts = (['set', 'map', 'chain'] as const).flatMap((kind) => {
-      const all = this.#list({ [`${kind}s`]: { family } }) as Partial<
+      const all = this.#list({ [`${kind}s`]: { family } }, flags) as Partial<
         Record<typeof kind, Pick<NftChain, 'table' | 'name'>>
       >[];
       return all.flatMap(({ [kind]: part }) =>
-        part?.table === table ? this.#list({ [kind]: { family, table, name: part.name } }) : [],
+        part?.table === table ? this.#list({ [kind]: { family, table, name: part.name } }, flags) : [],
       );
     });
     return [{ table: { family, name: table } }, ...parts];
   }
 
-  #list(what: Record<string, unknown>): NftObject[] {
-    const output = this.#execute([{ list: what }], OUTPUT_JSON | OUTPUT_HANDLE);
+  #list(what: Record<string, unknown>, flags = 0): NftObject[] {
+    const output = this.#execute([{ list: what }], OUTPUT_JSON | OUTPUT_HANDLE | flags);
     return output.filter((item) => !('metainfo' in item)) as NftObject[];
   }
 
@@ -237,6 +241,15 @@ export class Nftables implements Disposable {
       this.#kernel?.[Symbol.dispose]();
       this.#namespace[Symbol.dispose]();
     });
+  }
+}
+
+function unlessGone(list: () => NftObject[]): NftObject[] {
+  try {
+    return list();
+  } catch (error) {
+    if (error instanceof NftablesError && error.code === 'ENOENT') return [];
+    throw error;
   }
 }
 

@@ -8,11 +8,10 @@ import { storeWith } from './swarm-checks.ts';
 const ofHost = {
   'log-rotation': "a new container's log keeps 5 files of 20 MB. The logs that move stay whole",
   'disk-cleanup': 'an almost full disk loses its build cache, and unused images that a registry has',
-  'flow-cache': "a firewall's counters and quotas see only a sample of a busy connection to a published port",
 } as const;
 
 export const hostDefaults = (settings: Settings): string[] =>
-  (['log-rotation', 'disk-cleanup', 'flow-cache'] as const)
+  (['log-rotation', 'disk-cleanup'] as const)
     .filter((key) => settings[key])
     .map((key) => `${ofHost[key]} (key "${key}" of daemon.json)`);
 

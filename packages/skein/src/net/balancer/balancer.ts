@@ -9,6 +9,7 @@ import { everyTick, type Logger } from '../../base/index.ts';
 import { recordGraceMs } from '../discovery/records.ts';
 import { FlowCache } from '../flow-cache/index.ts';
 import { TableWatch } from '../nftables/index.ts';
+import { UserRules } from '../user-rules/index.ts';
 import { Clients, isSctpLoaded } from './clients/clients.ts';
 import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './connect-time/index.ts';
 import { AddressWatch } from './mesh/address-watch.ts';
@@ -68,6 +69,7 @@ class Balancer implements LoadBalancer {
   readonly reservations: Reservations;
   readonly scopes: PortScopes;
   readonly flowCache: FlowCache;
+  readonly userRules: UserRules;
   readonly #host: NetworkNamespace;
   readonly #ownsHost: boolean;
   readonly #report: Report;
@@ -97,11 +99,13 @@ class Balancer implements LoadBalancer {
     this.#services = new ClusterServices(graceMs, (networkId) => this.#passes.schedule(networkId));
     this.reservations = new Reservations(this.#host, { logger });
     this.scopes = new PortScopes(this.#host);
-    this.#meshPorts = new MeshPorts(this.#host, this.reservations, this.scopes, logger);
+    this.userRules = new UserRules(this.#host, logger);
+    const ofHost = { host: this.#host, userRules: this.userRules, logger };
+    this.#meshPorts = new MeshPorts({ ...ofHost, reservations: this.reservations }, this.scopes);
     this.#tables.keep(this.#meshPorts, 'of published ports');
     const mode = options.fastPath ?? 'off';
     this.#taskPrograms = new TaskPrograms({ mode, logger });
-    this.flowCache = new FlowCache({ host: this.#host, fastPath: mode, isOn: options.cachesFlows ?? false, logger });
+    this.flowCache = new FlowCache({ ...ofHost, fastPath: mode, isOn: options.cachesFlows ?? false });
     const shared = { tables: this.#tables, scopes: this.scopes, logger, report: this.#report };
     const context = {
       ...shared,
@@ -197,10 +201,9 @@ class Balancer implements LoadBalancer {
   }
 
   inspect(): BalancerReport {
-    const { published, blocked } = this.#meshPorts.inspect();
     const withoutReturnPath = this.#clients.withoutReturnPath();
     const repairs = this.#tables.repairs();
-    return { wrong: this.#clients.wrong(), withoutReturnPath, published, blocked, repairs };
+    return { wrong: this.#clients.wrong(), withoutReturnPath, ...this.#meshPorts.inspect(), repairs };
   }
 
   inspectWaits(): WaitReport {
@@ -223,6 +226,7 @@ class Balancer implements LoadBalancer {
     this.#entrance[Symbol.dispose]();
     this.#meshPorts[Symbol.dispose]();
     this.flowCache[Symbol.dispose]();
+    this.userRules[Symbol.dispose]();
     this.reservations[Symbol.dispose]();
     if (this.#ownsHost) this.#host[Symbol.dispose]();
   }
@@ -236,7 +240,7 @@ class Balancer implements LoadBalancer {
   }
 
   #checkAddresses(): void {
-    this.flowCache.findLinks();
+    this.userRules.announce();
     try {
       this.scopes.checkAddresses();
     } catch (error) {

@@ -6,6 +6,7 @@ import type { NetworkDB } from '@skein/gossip';
 import type { PortScope, ServiceList } from '../discovery/types.ts';
 import type { FlowCache } from '../flow-cache/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
+import type { UserRules } from '../user-rules/index.ts';
 import type { PortProtocol } from './ports/port-place.ts';
 import type { Reservations } from './ports/reservations.ts';
 
@@ -127,6 +128,17 @@ export interface IngressEntrance {
 /** The addresses of an entrance in one family. */
 export type EntranceAddresses = Pick<IngressEntrance, 'loadBalancerAddress' | 'gatewayAddress' | 'gatewaySubnet'>;
 
+/** Published ports that refuse IPv6 clients, because the user's firewall limits them for IPv4. */
+export interface ClosedPort {
+  readonly protocol: PortProtocol;
+  readonly first: number;
+  readonly last: number;
+  /** Names of the links whose clients are refused. */
+  readonly links: readonly string[];
+  /** The place of the rule for IPv4. */
+  readonly rule: string;
+}
+
 /** A published port of the mesh that this host cannot open. */
 export interface BlockedPort {
   readonly protocol: PortProtocol;
@@ -146,6 +158,7 @@ export interface BalancerReport {
   /** Ports of the routing mesh that every node opens, as `tcp-80`, and their services. */
   readonly published: ReadonlyMap<string, string>;
   readonly blocked: readonly BlockedPort[];
+  readonly closed: readonly ClosedPort[];
   /** Tables that other programs had changed. */
   readonly repairs: readonly TableRepair[];
 }
@@ -183,6 +196,7 @@ export interface LoadBalancer extends AsyncDisposable {
   readonly scopes: HostScopes;
   /** All components that publish ports share it, too. */
   readonly flowCache: FlowCache;
+  readonly userRules: UserRules;
   /** Applies the node's labels to scopes and to near balancing. */
   setNode(node: ThisNode): void;
   /** Follows the endpoint records in this gossip. @param isResumed as in `ClusterServices`. */

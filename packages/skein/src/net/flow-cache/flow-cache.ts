@@ -10,6 +10,7 @@ import {
 import { errorText, ignoring, type Logger, noteBpfRefusal } from '../../base/index.ts';
 import { isOurAlias } from '../links/index.ts';
 import { attachedProgram } from '../programs/index.ts';
+import { sampledRules, type UserRules } from '../user-rules/index.ts';
 import { CachePrograms, programNames } from './programs.ts';
 
 export interface FlowCacheOptions {
@@ -17,6 +18,7 @@ export interface FlowCacheOptions {
   /** How programs are attached. */
   readonly fastPath: 'auto' | 'clsact' | 'off';
   readonly isOn: boolean;
+  readonly userRules: UserRules;
   readonly logger: Logger;
 }
 
@@ -24,7 +26,7 @@ export interface FlowCacheOptions {
 type Caller = 'mesh' | 'containers';
 
 export class FlowCache implements Disposable {
-  #options: FlowCacheOptions;
+  readonly #options: FlowCacheOptions;
   /** IDs of containers. BOUNDED by the containers of this host. */
   readonly #followed = new Map<Caller, readonly string[]>();
   /** Indices of the links with this daemon's programs. BOUNDED by the host's links. */
@@ -33,42 +35,51 @@ export class FlowCache implements Disposable {
   #programs: CachePrograms | undefined;
   #refusal: string | undefined;
   #isWanted: boolean;
+  #needyRules: readonly string[] = [];
+  readonly #unwatch: () => void;
 
   /** Takes over the connections of an earlier daemon, also if the cache is off now: conntrack depends on the programs. */
   constructor(options: FlowCacheOptions) {
-    this.#options = { ...options, isOn: options.isOn && options.fastPath !== 'off' };
+    this.#options = options;
     this.#isWanted = options.isOn;
+    this.#unwatch = options.userRules.onChange(() => this.findLinks());
     this.#try(() => {
       const links = this.#linksWithPrograms();
       this.#inherited = links
         .values()
         .map((link) => this.#flowsAt(link))
         .find(Boolean);
-      if ((this.#inherited?.entries().length ?? 0) > 0) this.#attach(links);
-      else this.#detach(links);
+      if ((this.#inherited?.entries().length ?? 0) === 0) return this.#detach(links);
+      this.#followRules();
+      this.#attach(links);
     });
   }
 
   /** `on`, or `off` with a reason unless that is the setting. */
   get status(): string {
     if (this.#refusal !== undefined) return `off (${this.#refusal})`;
-    if (this.#options.isOn) return 'on';
-    return this.#isWanted ? 'off (--fast-path=off)' : 'off';
+    if (!this.#isWanted) return 'off';
+    if (this.#options.fastPath === 'off') return 'off (--fast-path=off)';
+    return this.#isOn ? 'on' : `off (the firewall may need every packet: ${this.#needyRules[0]})`;
+  }
+
+  /** The user's rules for which the cache stands back, and the errors of reading others. */
+  get needyRules(): readonly string[] {
+    return this.#needyRules;
+  }
+
+  get #isAllowed(): boolean {
+    return this.#isWanted && this.#options.fastPath !== 'off' && this.#refusal === undefined;
+  }
+
+  get #isOn(): boolean {
+    return this.#isAllowed && this.#needyRules.length === 0;
   }
 
   /** When it is off, the programs stay and look after the connections that they have. */
   setOn(isWanted: boolean): void {
-    if (isWanted === this.#isWanted) return;
-    const isOn = isWanted && this.#options.fastPath !== 'off';
-    this.#programs?.setOn(isOn);
-    this.#options = { ...this.#options, isOn };
     this.#isWanted = isWanted;
     this.findLinks();
-  }
-
-  /** Whether packets can bypass the firewall now. */
-  get isInUse(): boolean {
-    return this.#options.isOn && this.#attached.size > 0;
   }
 
   /** Sets one caller's containers that have published TCP ports. Call it after their links and rules exist. */
@@ -77,12 +88,13 @@ export class FlowCache implements Disposable {
     this.findLinks();
   }
 
-  /** Call it when the host's addresses have changed. A link keeps its programs until it is deleted. */
+  /** Follows the host's addresses and firewall. A link keeps its programs until it is deleted. */
   findLinks(): void {
-    if (!this.#options.isOn || this.#refusal !== undefined) return;
     const containers = new Set([...this.#followed.values()].flat());
-    if (containers.size === 0) return;
+    if (containers.size === 0 && this.#programs === undefined) return;
     this.#try(() => {
+      this.#followRules();
+      if (!this.#isOn || containers.size === 0) return;
       using route = RouteSocket.open(this.#options.host);
       const addressed = new Set(route.addresses.list({ family: 'ipv4' }).map(({ index }) => index));
       const isUplink = ({ index, mac, loopback, alias }: Link): boolean =>
@@ -98,6 +110,7 @@ export class FlowCache implements Disposable {
 
   /** The programs stay as long as a container's port has them. */
   [Symbol.dispose](): void {
+    this.#unwatch();
     this.#try(() => {
       const links = this.#attached.size > 0 ? this.#linksWithPrograms() : [];
       if (!links.some(({ alias }) => isOurAlias(alias))) this.#detach(links);
@@ -107,15 +120,24 @@ export class FlowCache implements Disposable {
     this.#inherited?.[Symbol.dispose]();
   }
 
+  #followRules(): void {
+    const firewall = this.#isAllowed ? this.#options.userRules.current() : undefined;
+    const rules = firewall ? [...sampledRules(firewall), ...firewall.unread] : [];
+    if (rules.length > 0 && this.#needyRules.length === 0)
+      this.#options.logger.info({ rule: rules[0] }, 'the flow cache stands back: the firewall may need every packet');
+    this.#needyRules = rules;
+    this.#programs?.setOn(this.#isOn);
+  }
+
   #attach(links: readonly Link[]): void {
-    const { fastPath, ...settings } = this.#options;
+    const { fastPath, host, logger } = this.#options;
     try {
       this.#programs ??= new CachePrograms(
-        { ...settings, attachment: fastPath === 'clsact' ? fastPath : supportedAttachment() },
+        { host, logger, isOn: this.#isOn, attachment: fastPath === 'clsact' ? fastPath : supportedAttachment() },
         this.#inherited,
       );
     } catch (error) {
-      this.#refusal = noteBpfRefusal('flow-cache', error, settings.logger);
+      this.#refusal = noteBpfRefusal('flow-cache', error, logger);
       this.#detach(links);
       return;
     }

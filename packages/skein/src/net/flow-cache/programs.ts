@@ -96,8 +96,9 @@ export class CachePrograms implements Disposable {
     this.#writeSettings(this.#portSettings, index);
   }
 
-  /** Forgets the entrance. */
+  /** A change forgets the entrance. */
   setOn(isOn: boolean): void {
+    if (isOn === this.#settings.isOn) return;
     this.#settings = { ...this.#settings, isOn };
     for (const map of [this.#portSettings, ...this.#otherSettings]) this.#writeSettings(map, 0);
   }

@@ -9,7 +9,7 @@ import { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger, parseLink, SkeinError, unlessAborted } from '../../base/index.ts';
 import type { Labels, RuleSet } from '../../base/policy/index.ts';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
-import type { LoadBalancer, ServiceList, ThisNode } from '../balancer/types.ts';
+import type { ClosedPort, LoadBalancer, ServiceList, ThisNode } from '../balancer/types.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, PublishedEndpoint, Resolver } from '../discovery/types.ts';
 import type { Egress, EgressTask } from '../egress/index.ts';
@@ -93,6 +93,7 @@ export class ContainerNetwork implements Disposable {
       reservations: balancer.reservations,
       flowCache: balancer.flowCache,
       scopes: balancer.scopes,
+      userRules: balancer.userRules,
       logger,
       records: () => this.#records.all(),
       portTarget: (record, family) => this.#topology.portTarget(record, family),
@@ -381,6 +382,11 @@ export class ContainerNetwork implements Disposable {
   /** @returns repairs of the nft tables for published ports, for diagnosis. */
   repairs(): readonly TableRepair[] {
     return this.#ports.repairs();
+  }
+
+  /** @returns containers' published ports that refuse IPv6 clients, for diagnosis. */
+  closedForIpv6(): ClosedPort[] {
+    return this.#ports.closedForIpv6();
   }
 
   isUp(containerId: string): boolean {

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type NetworkNamespace, Nftables, RouteSocket, udpSocketIn, writeSysctl } from '@skein/netlink';
+import { type NetworkNamespace, Nftables, RouteSocket, udpClientIn, udpSocketIn, writeSysctl } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { Reservations } from '../balancer/index.ts';
 import { PortScopes } from '../balancer/mesh/port-scopes.ts';
 import { greeting, TestSegment } from '../balancer/testing.ts';
+import { bridgeGroup } from '../local/index.ts';
+import { UserRules } from '../user-rules/index.ts';
 import { PublishedPorts } from './published-ports.ts';
 import type { SandboxRecord } from './records.ts';
 import type { OpenPort } from './types.ts';
@@ -70,6 +74,7 @@ function scene(name: string, protocol: 'tcp' | 'udp', HostIp = '') {
       host,
       reservations,
       scopes: new PortScopes(host),
+      userRules: parts.use(new UserRules(host, silentLogger())),
       logger: silentLogger(),
       records: () => [record],
       openPorts: (ports) => {
@@ -210,3 +215,49 @@ test('a UDP client that never pauses reaches the container as soon as the port i
     server.close();
   }
 });
+
+for (const protocol of ['tcp', 'udp'] as const)
+  test(`a rule for IPv4 closes the ${protocol} port for IPv6, until it vanishes or the user limits IPv6`, async () => {
+    await using all = scene(`closed-${protocol}`, protocol);
+    const { segment, host } = all;
+    const { ipv4, ipv6 } = addresses;
+    const run = (script: string) => host.run(() => execSync(script));
+    run(`ip link set docker_gwbridge group ${bridgeGroup}`);
+    const isAnswered = async (): Promise<boolean> => {
+      if (protocol === 'tcp') return (await greeting(segment.get('outside'), ipv6.host, publishedPort)).includes(' ');
+      const socket = await udpClientIn(segment.get('outside'), { address: ipv6.host, port: publishedPort });
+      socket.send('?');
+      const answer = once(socket, 'message', { signal: AbortSignal.timeout(2000) });
+      return await answer.then(Boolean, () => false).finally(() => socket.close());
+    };
+    const becomes = (isOpen: boolean) =>
+      eventually(isOpen ? 'IPv6 is open' : 'IPv6 is closed', async () => (await isAnswered()) === isOpen);
+    const serve = async (address: string): Promise<AsyncDisposable> => {
+      if (protocol === 'tcp') return await segment.serveAt('container', address, targetPort);
+      const socket = await udpSocketIn(segment.get('container'), { address, port: targetPort });
+      return socket.on('message', (data, client) => socket.send(data, client.port, client.address));
+    };
+    const rule = `FORWARD -i lan -p ${protocol} --dport ${targetPort} ! -s ${ipv4.client} -j DROP`;
+    const own = `PREROUTING -t mangle -i lan -p ${protocol} --dport ${publishedPort} ! -s ${ipv6.client} -j DROP`;
+
+    await using _ipv4 = await serve('0.0.0.0');
+    run(`iptables-legacy -A ${rule}`);
+    await all.open();
+    assert.equal(await isAnswered(), false, 'the relay is closed from the start');
+    // The table keeps its size.
+    run(`iptables-legacy -R ${rule.replace(' ', ' 1 ').replace(`${targetPort}`, '1')}`);
+    await becomes(true);
+
+    await using _ipv6 = await serve('::');
+    await eventually('IPv6 is forwarded', () => String(run('nft list ruleset ip6')).includes(ipv6.container));
+    run(`iptables -A ${rule}`);
+    await becomes(false);
+    await all.restart('');
+    assert.equal(await isAnswered(), false, 'the next daemon keeps it closed');
+    run(`ip6tables -A ${own}`);
+    await becomes(true);
+    run(`ip6tables -D ${own}`);
+    await becomes(false);
+    all.close();
+    assert.doesNotMatch(String(run('nft list tables')), /skein/);
+  });

@@ -7,6 +7,8 @@ import { errorText, everyTick, type Logger } from '../../base/index.ts';
 import {
   anyAddress,
   anyIpv6Address,
+  type ClosedPort,
+  ClosedPorts,
   type HostScopes,
   hasFamily,
   ipv6Listeners,
@@ -19,6 +21,7 @@ import {
 } from '../balancer/index.ts';
 import type { FlowCache } from '../flow-cache/index.ts';
 import { type TableRepair, TableWatch } from '../nftables/index.ts';
+import type { UserRules } from '../user-rules/index.ts';
 import { HostPorts, ipv4OnlyPorts, type PortRequest, requestedPorts } from './host-ports.ts';
 import { isScoped, type SandboxRecord } from './records.ts';
 import { ScopedHostPorts } from './scoped-host-ports.ts';
@@ -49,6 +52,7 @@ interface PublishedPortsParts {
   readonly host: NetworkNamespace;
   readonly reservations: Reservations;
   readonly scopes: HostScopes;
+  readonly userRules: UserRules;
   readonly flowCache?: Pick<FlowCache, 'follow'>;
   readonly logger: Logger;
   readonly records: () => readonly SandboxRecord[];
@@ -63,6 +67,7 @@ export class PublishedPorts implements Disposable {
   readonly #ports: HostPorts;
   readonly #scoped: ScopedHostPorts;
   readonly #rules: Readonly<Record<Family, PortTable>>;
+  readonly #closed: ClosedPorts;
   readonly #tables: TableWatch;
   readonly #unwatch: () => void;
   readonly #listeners: Disposable;
@@ -76,9 +81,11 @@ export class PublishedPorts implements Disposable {
       ipv4: new PortTable(parts.host, { family: 'ip', name: tableName }, parts.logger),
       ipv6: new PortTable(parts.host, { family: 'ip6', name: tableName }, parts.logger),
     };
+    this.#closed = new ClosedPorts(tableName, parts);
     this.#scoped = new ScopedHostPorts(this.#ports, parts.scopes, (place) => this.#bindToLinks([place]));
     this.#tables = new TableWatch(parts.logger);
-    for (const table of Object.values(this.#rules)) this.#tables.keep(table, "of containers' published ports");
+    for (const table of [this.#closed, ...Object.values(this.#rules)])
+      this.#tables.keep(table, "of containers' published ports");
     this.#unwatch = parts.reservations.onIpv6(() => this.#applyInBackground());
     this.#listeners = everyTick(listenersIntervalMs, () => this.#checkListeners());
   }
@@ -171,20 +178,25 @@ export class PublishedPorts implements Disposable {
     return this.#tables.repairs();
   }
 
+  closedForIpv6(): ClosedPort[] {
+    return this.#closed.inspect();
+  }
+
   /** Updates the rules. */
   apply(): void {
     const all = this.#parts.records().flatMap((record) => record.ports.map((port) => ({ record, port })));
     this.#parts.openPorts(this.#parts.records().flatMap((record) => this.#openPorts(record)));
     const ports = all.filter(({ port }) => isHeld(port));
     const linkBound = ports.flatMap(({ port }) => (isScoped(port) ? placeOf(port) : []));
-    this.#rules.ipv4.apply(
-      ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv4Target(record, port))),
-      linkBound,
+    const ipv4 = ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv4Target(record, port)));
+    const ipv6 = ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv6Target(record, port)));
+    this.#closed.apply(
+      ports.map(({ port }) => placeOf(port)),
+      ipv4,
+      ipv6,
     );
-    this.#rules.ipv6.apply(
-      ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv6Target(record, port))),
-      linkBound,
-    );
+    this.#rules.ipv4.apply(ipv4, linkBound);
+    this.#rules.ipv6.apply(ipv6, linkBound);
     const withTcp = ports.flatMap(({ record, port }) => (port.protocol === 'tcp' ? record.spec.containerId : []));
     this.#parts.flowCache?.follow('containers', withTcp);
   }
@@ -194,7 +206,7 @@ export class PublishedPorts implements Disposable {
     this.#listeners[Symbol.dispose]();
     this.#unwatch();
     this.#tables[Symbol.dispose]();
-    for (const table of Object.values(this.#rules)) table[Symbol.dispose]();
+    for (const table of [this.#closed, ...Object.values(this.#rules)]) table[Symbol.dispose]();
   }
 
   /** Call it before the ports are reserved: a socket accepts clients from every link. */

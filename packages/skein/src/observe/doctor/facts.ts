@@ -12,6 +12,7 @@ import type { ClusterFacts, HttpsFacts } from './cluster-facts.ts';
 import type { ConnectionFacts, DnsServerFacts, Experiment, SettingsFacts } from './connection-facts.ts';
 import type { LinkFacts } from './link-facts.ts';
 import type {
+  ClosedPortFacts,
   ContainerFacts,
   NetworkFacts,
   PortFacts,
@@ -97,6 +98,9 @@ export type HostFacts = {
   /** Rules of other programs that drop packets to the ports of the swarm, as `UDP 4789`. */
   readonly swarmDrops?: readonly { readonly port: string; readonly rule: string }[];
   readonly skippedRules?: SkippedRules;
+  /** Firewall rules that need every packet, so that the flow cache stands back. */
+  readonly needyRules?: readonly string[];
+  readonly closedForIpv6?: readonly ClosedPortFacts[];
   /** nft tables of Skein that other programs had changed, and when. */
   readonly repairs: readonly RepairFacts[];
   readonly links?: LinkFacts;

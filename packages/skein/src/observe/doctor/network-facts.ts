@@ -6,12 +6,20 @@ export type SkippedRules = {
   readonly fastPathHosts: readonly string[];
   /** Rules that restrict the tunnels' port. A selective one drops some packets of a tunnel, and the others all or none. */
   readonly tunnel: readonly { readonly rule: string; readonly isSelective: boolean }[];
-  /** Rules that need every packet, if the flow cache is in use. */
-  readonly sampled?: readonly string[];
   /** Commands whose chain DOCKER-USER has rules, but is not called: `iptables-legacy`. */
   readonly userChains: readonly string[];
   /** Errors of commands that list rules. */
   readonly unread: readonly string[];
+};
+
+/** Published ports that refuse IPv6 clients, because a rule limits them for IPv4. */
+export type ClosedPortFacts = {
+  readonly protocol: string;
+  readonly first: number;
+  readonly last: number;
+  /** Names of the links whose clients are refused. */
+  readonly links: readonly string[];
+  readonly rule: string;
 };
 
 export type WireguardFacts = {

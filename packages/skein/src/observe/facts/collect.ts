@@ -32,7 +32,7 @@ import { portsOf } from './ports.ts';
 import { silentPortsOf } from './published.ts';
 import { reach } from './reach.ts';
 import { announcedOf, digestOf, recordsOf } from './records.ts';
-import { skippedRulesOf } from './skipped-rules.ts';
+import { mostRules, skippedRulesOf } from './skipped-rules.ts';
 import { probeTunnels } from './tunnels.ts';
 
 export interface RunningContainer {
@@ -52,7 +52,7 @@ export interface FactSources {
   readonly discovery: Discovery;
   readonly clients: Pick<OutsideClients, 'failing'>;
   readonly links: Pick<LinkWatch, 'report'>;
-  readonly network: Pick<ContainerNetwork, 'inspect' | 'repairs' | 'usedAddresses'>;
+  readonly network: Pick<ContainerNetwork, 'inspect' | 'repairs' | 'closedForIpv6' | 'usedAddresses'>;
   /** By container ID. */
   readonly running: () => Promise<ReadonlyMap<string, RunningContainer>>;
   /** When the event loop was blocked, and for how long; both in milliseconds. */
@@ -163,7 +163,9 @@ async function inspectHost(
     links: linkFacts(sources.links.report()),
     ...encryptionOf(overlay),
     leftovers: leftoversOf({ ...sources, containers: reports }),
-    skippedRules: await skippedRulesOf(host, dataPathPort, [...fastPathHosts], sources.balancer.flowCache.isInUse),
+    skippedRules: skippedRulesOf(sources.balancer.userRules.current(), dataPathPort, [...fastPathHosts]),
+    needyRules: sources.balancer.flowCache.needyRules.slice(0, mostRules),
+    closedForIpv6: [...balanced.closed, ...network.closedForIpv6()].slice(0, mostRules),
   };
 }
 

@@ -11,16 +11,13 @@ import {
   type NftStatement,
   Prefix,
 } from '@skein/netlink';
-
-/** Prefix of all tables of Skein. */
-const ours = 'skein';
+import { foreignTableNames, placeOf } from '../../net/user-rules/index.ts';
 
 /** @returns the tables of other programs that can drop IP packets. */
-export function foreignTables(namespace: NetworkNamespace, families = ['ip', 'ip6', 'inet']): NftObject[] {
+export function foreignTables(namespace: NetworkNamespace): NftObject[] {
   using nft = Nftables.open(namespace);
-  return nft
-    .tables()
-    .filter(({ family, name }) => families.includes(family) && !name.startsWith(ours))
+  return foreignTableNames(nft)
+    .filter(({ family }) => ['ip', 'ip6', 'inet'].includes(family))
     .flatMap((table) => nft.list(table));
 }
 
@@ -30,9 +27,6 @@ export function dropRule(object: NftObject): string[] {
     return [];
   return [placeOf(object.rule)];
 }
-
-export const placeOf = ({ family, table, chain, handle }: NftRule): string =>
-  `table ${family} ${table}, chain ${chain}, handle ${handle}`;
 
 /** A packet as a firewall sees it. */
 export interface FilteredPacket {
@@ -186,7 +180,7 @@ function equal(op: string, right: unknown, value: string | number): Answer {
 }
 
 /** @returns undefined if the right-hand side is a named set or a pattern. */
-export function includes(right: unknown, value: string | number): boolean | undefined {
+function includes(right: unknown, value: string | number): boolean | undefined {
   if (typeof right === 'string' && /^@|\*$/.test(right)) return undefined;
   if (typeof right !== 'object' || right === null) return right === value;
   if (Array.isArray(right)) return right.includes(value);

@@ -1,7 +1,7 @@
 /** The ports of the routing mesh on this host. They lead to this node's entrance. */
 import { isIPv6 } from 'node:net';
-import type { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger, retryMs, SerialQueue } from '../../../base/index.ts';
+import { ClosedPorts, type ClosedPortsParts } from '../ports/closed-ports.ts';
 import { anyAddress, ipv6Loopback, type PortPlace, placeKey } from '../ports/port-place.ts';
 import { PortTable } from '../ports/port-table.ts';
 import type { Reservations } from '../ports/reservations.ts';
@@ -39,6 +39,7 @@ export class MeshPorts implements Disposable {
   readonly #logger: Logger;
   readonly #table: PortTable;
   readonly #ipv6Table: PortTable;
+  readonly #closed: ClosedPorts;
   readonly #reservations: Reservations;
   readonly #scopes: HostScopes;
   /** Reserved ports by `placeKey`. BOUNDED by the cluster's published ports, times the host's addresses. */
@@ -52,10 +53,12 @@ export class MeshPorts implements Disposable {
   readonly #queue = new SerialQueue("the mesh's ports");
   #retry: NodeJS.Timeout | undefined;
 
-  constructor(host: NetworkNamespace, reservations: Reservations, scopes: HostScopes, logger: Logger) {
+  constructor(parts: ClosedPortsParts, scopes: HostScopes) {
+    const { host, reservations, logger } = parts;
     this.#logger = logger;
     this.#table = new PortTable(host, { family: 'ip', name: tableName }, logger);
     this.#ipv6Table = new PortTable(host, { family: 'ip6', name: tableName }, logger);
+    this.#closed = new ClosedPorts(tableName, parts);
     this.#reservations = reservations;
     this.#scopes = scopes;
     this.#adopted = [...inheritedPorts(this.#table), ...inheritedPorts(this.#ipv6Table).filter(isAtIpv6Address)];
@@ -84,17 +87,17 @@ export class MeshPorts implements Disposable {
 
   /** Restores what other programs changed. */
   repair(): boolean {
-    const isRepaired = this.#table.repair();
-    return this.#ipv6Table.repair() || isRepaired;
+    return [this.#closed, this.#table, this.#ipv6Table].map((table) => table.repair()).includes(true);
   }
 
   /** @returns the ports that every node opens with their services, and the ports that another program or container has. */
-  inspect(): Pick<BalancerReport, 'published' | 'blocked'> {
+  inspect(): Pick<BalancerReport, 'published' | 'blocked' | 'closed'> {
     const ports = this.#mesh?.ports ?? new Map<ServiceKey, string>();
     const blocked = [...this.#blocked.values()].map(({ key, reason }) => {
       return { ...parsePortKey(key), service: ports.get(key) ?? '', reason };
     });
-    return { published: new Map([...ports].filter(([key]) => !this.#mesh?.scopes.has(key))), blocked };
+    const published = new Map([...ports].filter(([key]) => !this.#mesh?.scopes.has(key)));
+    return { published, blocked, closed: this.#closed.inspect() };
   }
 
   /** Resolves when the current work has ended. */
@@ -106,6 +109,7 @@ export class MeshPorts implements Disposable {
   [Symbol.dispose](): void {
     this.#watches.dispose();
     clearTimeout(this.#retry);
+    this.#closed[Symbol.dispose]();
     this.#table[Symbol.dispose]();
     this.#ipv6Table[Symbol.dispose]();
   }
@@ -141,14 +145,11 @@ export class MeshPorts implements Disposable {
     for (const table of [this.#table, this.#ipv6Table]) table.bindToLinks(linkBound);
     for (const [id, port] of wanted) await this.#hold(id, port);
     const held = [...wanted].flatMap(([id, port]) => (this.#held.has(id) ? port : []));
-    this.#table.apply(
-      held.filter((port) => !isAtIpv6Address(port)),
-      linkBound,
-    );
-    this.#ipv6Table.apply(
-      held.flatMap((port) => this.#ipv6Publication(port)),
-      linkBound,
-    );
+    const ipv4 = held.filter((port) => !isAtIpv6Address(port));
+    const ipv6 = held.flatMap((port) => this.#ipv6Publication(port));
+    this.#closed.apply(held.map(placeOf), ipv4, ipv6);
+    this.#table.apply(ipv4, linkBound);
+    this.#ipv6Table.apply(ipv6, linkBound);
   }
 
   #wanted(): Publication[] {

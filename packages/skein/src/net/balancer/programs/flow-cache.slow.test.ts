@@ -15,25 +15,26 @@ const on = { cachesFlows: true };
 const stopMs = 200;
 const flowsOf = (segment: TestSegment) => mapAt(segment.get('host'), 'lan', 'skein_arrive', 'flows');
 
-/** A usual firewall, with a chain for further rules. @returns a function that reads a counter. */
+/** A usual firewall, with a chain for further rules. A counter without a verdict would turn the cache off. @returns a function that reads a counter. */
 function firewall(segment: TestSegment) {
   const host = segment.get('host');
   run(
     host,
     `nft -f - <<END
     table ip user {
-      counter seen {}; counter ends {}; counter invalid {}
       chain more {}
+      chain nothing {}
       chain forward {
         type filter hook forward priority 0
-        counter name seen
-        tcp flags & (syn | fin | rst) != 0 counter name ends
+        counter jump nothing comment seen
+        tcp flags & (syn | fin | rst) != 0 counter jump nothing comment ends
         jump more
-        ct state invalid counter name invalid drop
+        ct state invalid counter drop comment invalid
       }
     }\nEND`,
   );
-  return (name: string) => Number(/packets (\d+)/.exec(run(host, `nft list counter ip user ${name}`))?.[1]);
+  return (name: string) =>
+    Number(new RegExp(`packets (\\d+).* comment "${name}"`).exec(run(host, 'nft list chain ip user forward'))?.[1]);
 }
 
 /** Talks until the firewall sees fewer packets than there are requests. */
@@ -55,7 +56,7 @@ for (const fastPath of ['auto', 'clsact'] as const)
     await untilCached(conversation, count);
     await conversation.echo(1_000_000, 20);
     const timeout = () => Number(tracked(host, conversation)[0]?.timeout);
-    assert.deepEqual([all.balancer.flowCache.status, all.balancer.flowCache.isInUse], ['on', true]);
+    assert.equal(all.balancer.flowCache.status, 'on');
     assert.ok(timeout() > 24 * 3600, 'conntrack keeps it for days');
     const ends = count('ends');
     await once(conversation.socket.end().resume(), 'close');
@@ -73,7 +74,29 @@ test('without the cache, the firewall sees every packet', async () => {
   using conversation = await Conversation.open(all.segment.get('outside'));
   await conversation.echo(100, 500);
   assert.ok(count('seen') >= 1000);
-  assert.deepEqual([all.balancer.flowCache.status, all.balancer.flowCache.isInUse], ['off', false]);
+  assert.equal(all.balancer.flowCache.status, 'off');
+});
+
+test('the cache stands back while a rule needs every packet, also from an open connection', async () => {
+  await using all = await tcpScene('needy', on);
+  const host = all.segment.get('host');
+  const count = firewall(all.segment);
+  using conversation = await Conversation.open(all.segment.get('outside'));
+  for (const [add, remove] of [
+    ['nft add rule ip user more quota over 1000 mbytes drop', 'nft flush chain ip user more'],
+    ['iptables-legacy -A FORWARD -m string --algo bm --string secret -j DROP', 'iptables-legacy -F'],
+  ] as const) {
+    await untilCached(conversation, count);
+    run(host, add);
+    await eventually('the cache is off', () => /^off .* every packet/.test(all.balancer.flowCache.status));
+    await sleep(stopMs);
+    const before = count('seen');
+    await conversation.echo(100, 500);
+    assert.ok(count('seen') >= before + 1000);
+    run(host, remove);
+  }
+  await untilCached(conversation, count);
+  assert.equal(count('invalid'), 0);
 });
 
 test("another program's forwarded port is not cached, and neither is a connection whose answers take another way", async () => {

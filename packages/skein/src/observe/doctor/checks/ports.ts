@@ -3,9 +3,10 @@ import type { ContainerFacts, HostFacts, PortFacts } from '../facts.ts';
 import { findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
 import { aboutContainer, renewCommand, shortName, type View } from '../view.ts';
+import { checkFollowedRules } from './followed-rules.ts';
 import { repairCheck } from './repairs.ts';
 import { checkScopes } from './scopes.ts';
-import { checkSampledRules, checkUserChains } from './skipped-rules.ts';
+import { checkUserChains } from './skipped-rules.ts';
 
 const closedPort = (hostname: string, { publisher }: PortFacts) =>
   ({
@@ -103,7 +104,7 @@ export function checkPorts(view: View): Finding[] {
     ...inside,
     ...checkScopes(view),
     ...checkUserChains(view),
-    ...checkSampledRules(view),
+    ...checkFollowedRules(view),
     ...checkRepairs(view),
   ];
 }

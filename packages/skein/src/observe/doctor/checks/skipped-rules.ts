@@ -42,7 +42,8 @@ const unreadable = findingKind(
     severity: 'note',
     subject: `${hostname}: the doctor cannot read all rules of iptables`,
     seen: errors.join('; '),
-    remedy: `on ${hostname}, install iptables, or look for rules for ${port} yourself: the fast path bypasses them`,
+    affects: `the fast path, which bypasses rules for ${port}; the flow cache, which is off; published ports, which refuse IPv6`,
+    remedy: `on ${hostname}, install iptables`,
     about: { nodes: [hostname] },
   }),
 );
@@ -82,27 +83,6 @@ const uncalled = findingKind(
     affects: 'ports and containers that these rules should protect',
     because: 'nothing calls the chain; Skein calls only that of iptables-nft',
     remedy: `on ${hostname}, and in its saved rules: ${command} -I FORWARD -j DOCKER-USER`,
-    about: { nodes: [hostname] },
-  }),
-);
-
-export const checkSampledRules = ({ hosts }: View): Finding[] =>
-  hosts.flatMap(({ node, skippedRules }) =>
-    skippedRules?.sampled?.length ? sampled(node.hostname, skippedRules.sampled) : [],
-  );
-
-const sampled = findingKind(
-  {
-    name: 'rule-sampled',
-    check: 'ports',
-    reports: 'rules need every packet, while the flow cache shows them a sample',
-  },
-  (hostname: string, rules: readonly string[]) => ({
-    severity: 'warn',
-    subject: `${hostname}: the flow cache shows firewall rules only a sample of the packets`,
-    affects: 'busy TCP connections to published ports, which these rules count or limit wrongly',
-    seen: rules.join('; '),
-    remedy: `to apply the rules to all packets, set "flow-cache": false in daemon.json on ${hostname}, and restart skeind`,
     about: { nodes: [hostname] },
   }),
 );
