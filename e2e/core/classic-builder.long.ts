@@ -63,6 +63,11 @@ test('the classic builder makes the right image, or fails with the remedy', asyn
     assert.match(build('COPY --chmod=+x f /f').stderr, /For newer syntax, build with BuildKit/);
   });
 
+  await context.test("a Dockerfile cannot take the host's network by itself", () => {
+    // buildah 1.28 lacks the flag.
+    assert.match(build('RUN --network=host true').stderr, /needs docker build --network host|For newer syntax/);
+  });
+
   await context.test("a Dockerfile's own list of ignored files applies", () => {
     write('.env', 'KEY=1');
     write('Dockerfile.dockerignore', '.env\nDockerfile*\nother');

@@ -142,6 +142,28 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     await fails(at, `printf 'FROM scratch\\nRUN absent' | docker build -`, />>> RUN absent/);
   });
 
+  await context.test("steps reach the host's loopback only in the host's network", async () => {
+    const server = cluster.start('node1', ['busybox', 'httpd', '-f', '-p', '8000', '-h', '/etc']);
+    const get = (address: string): string => `timeout 10 wget -Y off -q -O /dev/null http://${address}:8000/passwd`;
+    const build = (step: string, flags = ''): string =>
+      `printf 'FROM ubuntu\\nRUN ${step}' | docker build --no-cache ${flags} -`;
+    try {
+      await eventually(
+        'the server answers',
+        async () => (await run('/', `busybox ${get('127.0.0.1')}`)).exitCode === 0,
+      );
+      await must('/', build(get('127.0.0.1'), '--network host'));
+      await must('/', build(get('172.31.1.5')));
+      await fails('/', build(get('127.0.0.1')), /Connection refused/);
+      await fails('/', build(get('172.31.1.5'), '--network none'), /Network is unreachable/);
+      await fails('/', build(`--network=host ${get('127.0.0.1')}`), /network\.host is not allowed/);
+      // The dockerd beside this daemon has a bridge of its own.
+      if (isOwn) await fails('/', build('nc -w 5 172.31.1.5 2377 </dev/null'), /No route to host/);
+    } finally {
+      await server.stop();
+    }
+  });
+
   await context.test('a private registry: --push, and FROM with the login', async () => {
     const at = folder('registry', {
       Dockerfile: 'FROM ubuntu\nRUN echo private >/word\n',

@@ -82,13 +82,16 @@ export class NetworkNamespace implements Disposable {
    * Creates a namespace and bind-mounts it at `path`. The file and its folder are created. An empty file, such as a
    * crash leaves, is reused. Equivalent to `ip netns add NAME`, which uses the path /run/netns/NAME.
    * @param options.loopback bring `lo` up; in a new namespace it is down.
+   * @param options.from mount the namespace at this path instead of a new one, as `ip netns attach` does.
    * @throws SystemError EEXIST if a namespace is mounted at the path, or a file with content is there.
    */
-  static create(path: string, options: { loopback?: boolean } = {}): NetworkNamespace {
+  static create(path: string, options: { loopback?: boolean; from?: string | undefined } = {}): NetworkNamespace {
+    using existing = options.from === undefined ? undefined : NetworkNamespace.open(options.from);
     createMountPoint(path);
     here ??= NetworkNamespace.current();
     try {
-      unshare(CLONE_NEWNET);
+      if (existing) setns(existing.fd, CLONE_NEWNET);
+      else unshare(CLONE_NEWNET);
       try {
         bindMount(CURRENT, path);
         if (options.loopback) setLoopbackUp();

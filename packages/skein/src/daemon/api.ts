@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../api/index.ts';
 import { ClusterUsage, clusterNodes, taskUsage } from '../observe/index.ts';
-import { type Builder, ImageBuilder } from '../runtime/build/index.ts';
+import { type Builder, ImageBuilder, joinBridge } from '../runtime/build/index.ts';
 import { BuildKit, defaultBuildKitImage } from '../runtime/buildkit/index.ts';
 import { defaultCgroupParent } from '../runtime/container/index.ts';
 import { DiskCleaner } from '../tasks/disk-cleaner.ts';
@@ -50,6 +50,7 @@ export async function openApi(
       image: settings['buildkit-image'] ?? defaultBuildKitImage,
       registries: () => registrySettings(live.current),
       resolver: () => stepResolverOf(settings),
+      connectStep: (namespace) => joinBridge(network, 'bridge', namespace),
       hostGateway: () => network.findNodeNetwork('bridge')?.gateway,
       runtime,
       standalone: others.standalone,

@@ -34,10 +34,11 @@ export class NamespaceDirectory {
   /**
    * Opens the namespace, or creates it with `lo` up. Interfaces have no IPv6 until they get an IPv6 address, which avoids
    * link-local traffic on every veth. The caller disposes of the namespace.
+   * @param from the path of another program's namespace, which is taken instead of a new one.
    */
-  ensure(name: string): NetworkNamespace {
+  ensure(name: string, from?: string): NetworkNamespace {
     if (this.has(name)) return this.open(name);
-    const namespace = NetworkNamespace.create(this.path(name), { loopback: true });
+    const namespace = NetworkNamespace.create(this.path(name), { loopback: true, from });
     // ENOENT: the kernel has no IPv6.
     ignoring(['ENOENT'], () => writeSysctl(namespace, ipv6Switch, 1));
     return namespace;

@@ -137,6 +137,11 @@ export class ContainerNetwork implements Disposable {
     this.#ports.apply();
   }
 
+  /** Lets `up` connect a new namespace of another program, instead of creating one. `down` releases it. */
+  useNamespace(containerId: string, path: string): void {
+    this.#options.namespaces.ensure(containerId, path)[Symbol.dispose]();
+  }
+
   /** Creates the container's network or updates it. Published ports need `openPorts`. */
   async up(spec: ContainerNetworkSpec): Promise<StartNetwork> {
     const before = this.#records.get(spec.containerId);

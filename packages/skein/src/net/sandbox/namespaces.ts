@@ -19,9 +19,9 @@ export class ContainerNamespaces {
     return this.#directory.path(containerNamespaceName(containerId));
   }
 
-  /** Opens the namespace, and creates it if necessary. The caller disposes of it. */
-  ensure(containerId: string): NetworkNamespace {
-    return this.#directory.ensure(containerNamespaceName(containerId));
+  /** Opens the namespace, and creates it if necessary. The caller disposes of it. @param from as for `NamespaceDirectory`. */
+  ensure(containerId: string, from?: string): NetworkNamespace {
+    return this.#directory.ensure(containerNamespaceName(containerId), from);
   }
 
   /** Removes the namespace and its links, if it exists. */

@@ -11,11 +11,12 @@ import { buildFlags } from './arguments.ts';
 import { adaptDockerfile } from './dockerfile.ts';
 import { removeIgnored } from './ignore.ts';
 import { openStepNetwork } from './network.ts';
-import { BindMounts, keepingVolumes } from './old-buildah.ts';
+import { BindMounts } from './old-buildah.ts';
 import { dockerLine, lacksHistory, useBuildKit } from './output.ts';
 import { buildah, diskUsage, unpack } from './process.ts';
 import { writeRegistries } from './registries.ts';
 import { BuildResults } from './results.ts';
+import { stepRuntime } from './step-runtime.ts';
 import type { Builder, BuildOutput, BuildRequest, KeptCache } from './types.ts';
 
 export interface BuilderOptions {
@@ -133,7 +134,6 @@ export class ImageBuilder implements Builder {
     for (const list of [general, own === undefined ? '' : readRecipe(own, ownList)])
       await removeIgnored(source, list, signal);
     const binds = (await isOld(signal)) ? new BindMounts(source, signal) : undefined;
-    const stepRuntime = binds ? keepingVolumes : { flags: ['--runtime', 'runc'], environment: {} };
     // buildah would read the context's own files by other rules than Docker's.
     const noIgnored = join(work, 'ignore');
     await writeFile(noIgnored, '');
@@ -162,9 +162,10 @@ export class ImageBuilder implements Builder {
       ...(profile ? ['--security-opt', `apparmor=${profile}`] : []),
       ...[...own, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
     ];
-    const environment = { ...registries.environment, ...stepRuntime.environment };
+    const runc = stepRuntime({ keepsVolumes: binds !== undefined, allowsHostNetwork: steps.isHost });
+    const environment = { ...registries.environment, ...runc.environment };
     const run = (...more: string[]) =>
-      streamed(this.#buildah(words([...stepRuntime.flags, ...steps.flags, ...more]), signal, environment));
+      streamed(this.#buildah(words([...runc.flags, ...steps.flags, ...more]), signal, environment));
     try {
       yield* run();
     } catch (error) {

@@ -6,6 +6,7 @@
  * namespace on one of the host's bridges.
  */
 export { ImageBuilder } from './builder.ts';
+export { joinBridge } from './network.ts';
 export { StepFailure } from './output.ts';
 export { diskUsage } from './process.ts';
 export type { Builder, BuildRequest, KeptCache } from './types.ts';

@@ -7,8 +7,11 @@ import { ifCode, newHexId } from '../../base/index.ts';
 import type { Mount } from './dockerfile.ts';
 import { copyTree } from './process.ts';
 
-/** Removes the mounts of volumes from a bundle. buildah has bound their sources again, so only the kernel knows them. */
-const withoutVolumes = `
+/**
+ * It mounts something over each `VOLUME`, also of the base image, so that the changes of a step there are lost. This script
+ * removes these mounts from a bundle. buildah has bound their sources again, so only the kernel knows them.
+ */
+export const withoutVolumes = `
 const path = process.argv[1] + '/config.json';
 const spec = JSON.parse(fs.readFileSync(path, 'utf8'));
 const bound = fs.readFileSync('/proc/self/mountinfo', 'utf8').split('\\n').map((line) => line.split(' '));
@@ -16,23 +19,6 @@ const isVolume = ({ type, source = '' }) => type === 'overlay'
   ? source.includes('/userdata/overlay/')
   : bound.some(([, , , root, point]) => point === source && root.includes('/userdata/buildah-volumes/'));
 fs.writeFileSync(path, JSON.stringify({ ...spec, mounts: spec.mounts.filter((mount) => !isVolume(mount)) }));`;
-
-/**
- * It mounts something over each `VOLUME`, also of the base image, so that the changes of a step there are lost. This runtime
- * undoes that, and then is runc. It is no file, because the data root may be mounted with `noexec`.
- */
-export const keepingVolumes = {
-  flags: ['--runtime', 'env', `--runtime-flag=split-string=sh -c \${SKEIN_RUNTIME} runc`],
-  environment: {
-    SKEIN_RUNTIME: `for word; do
-  [ "$last" != --bundle ] || "$SKEIN_NODE" -e "$SKEIN_SCRIPT" "$word" || exit
-  last=$word
-done
-exec runc "$@"`,
-    SKEIN_NODE: process.execPath,
-    SKEIN_SCRIPT: withoutVolumes,
-  },
-};
 
 /** Its cache ignores the files of a bind mount, and a writable one changes the context for later steps. */
 export class BindMounts {

@@ -1,6 +1,9 @@
 /** Translates buildah's output and errors into those of Docker's classic builder. */
 import { invalid, SkeinError } from '../../base/index.ts';
 
+/** The runtime of steps prints it, and buildah passes it on. */
+export const hostNetworkRefusal = "a step asks for the host's network, which needs docker build --network host";
+
 /** A `RUN` that has failed. */
 export class StepFailure extends SkeinError {
   readonly exitCode: number;
@@ -40,6 +43,7 @@ export function dockerLine(line: string): string {
 /** @param lines the last lines on buildah's standard error. */
 export function buildFailure(lines: readonly string[], exitCode: number): SkeinError {
   const text = lines.join('\n');
+  if (text.includes(hostNetworkRefusal)) return invalid(hostNetworkRefusal);
   const [, step = '', code = ''] = /at STEP "RUN (.*?)": .*exit status (\d+)/s.exec(text) ?? [];
   if (code !== '') return new StepFailure(step, Number(code));
   const message = lines

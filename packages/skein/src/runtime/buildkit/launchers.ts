@@ -12,6 +12,7 @@ import type { ResolvConf } from '../../net/discovery/index.ts';
 import { defaultHostConfig, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime, PullProgress } from '../container/types.ts';
 import type { StandaloneContainers } from '../standalone/types.ts';
+import { cniPaths } from './step-networks.ts';
 
 export const defaultImage = 'moby/buildkit:v0.32.2';
 /** The container is privileged, so its image must not change behind the tag. */
@@ -33,6 +34,8 @@ export interface Launch {
 export interface Program {
   /** Resolves with the end of the log when the program ends. */
   readonly ended: Promise<string>;
+  /** Its `/proc`. */
+  readonly processes: string;
   stop(): Promise<void>;
 }
 
@@ -52,9 +55,9 @@ const proxies = ({ httpProxy, httpsProxy, noProxy }: RegistrySettings): Record<s
   ...(noProxy && { NO_PROXY: noProxy }),
 });
 
-/** @returns a buildkitd.toml with the daemon's mirrors, insecure registries and certificates, and the resolver of steps. */
+/** @returns a buildkitd.toml with the daemon's mirrors, insecure registries and certificates, and the network of steps. */
 export function configurationOf(
-  { mirrors, insecure, certificateDirectories }: RegistrySettings,
+  { run, registries: { mirrors, insecure, certificateDirectories } }: Launch,
   { nameservers, search, options }: ResolvConf,
 ): string {
   const tables = new Map<string, Map<string, unknown>>();
@@ -73,14 +76,16 @@ export function configurationOf(
     for (const key of ['http', 'insecure']) set(host, key, true);
   for (const directory of certificateDirectories.filter(existsSync).toReversed())
     for (const host of readdirSync(directory)) set(host, 'tlsconfigdir', [join(directory, host)]);
-  const lines = [...tables].flatMap(([host, keys]) => [
-    `[registry.${JSON.stringify(host)}]`,
-    ...[...keys].map(([key, value]) => `${key} = ${JSON.stringify(value)}`),
+  const sections = [
+    ...[...tables].map(([host, keys]) => [`registry.${JSON.stringify(host)}`, Object.fromEntries(keys)] as const),
+    ['worker.oci', { networkMode: 'cni', ...cniPaths(run) }],
+    ['dns', { nameservers, searchDomains: search, options }],
+  ] as const;
+  const lines = sections.flatMap(([name, keys]) => [
+    `[${name}]`,
+    ...Object.entries(keys).map(([key, value]) => `${key} = ${JSON.stringify(value)}`),
   ]);
-  const dns = Object.entries({ nameservers, searchDomains: search, options }).map(
-    ([key, values]) => `${key} = ${JSON.stringify(values)}`,
-  );
-  return [...lines, '[dns]', ...dns, ''].join('\n');
+  return `${lines.join('\n')}\n`;
 }
 
 export function runProgram(path: string, { state, run, registries }: Launch): Program {
@@ -98,6 +103,7 @@ export function runProgram(path: string, { state, run, registries }: Launch): Pr
   const ended = once(child, 'close').then(() => log, errorText);
   return {
     ended,
+    processes: '/proc',
     stop: async () => {
       child.kill('SIGTERM');
       const timer = setTimeout(() => {
@@ -168,12 +174,15 @@ export async function runContainer(
     networks: new Map(),
   });
   const stop = (): Promise<void> => removeContainer(containers);
-  await standalone.start(id).catch(async (error: unknown) => {
-    await stop();
-    throw error;
-  });
+  const { State } = await standalone
+    .start(id)
+    .then(() => runtime.inspect(id))
+    .catch(async (error: unknown) => {
+      await stop();
+      throw error;
+    });
   const ended = runtime.wait(id, 'not-running').then(async ({ exitCode }) => {
     return `exit code ${exitCode}: ${evidenceText(await runtime.evidence(id, 'exit'))}`;
   });
-  return { ended: ended.catch(errorText), stop };
+  return { ended: ended.catch(errorText), processes: `/proc/${State.Pid}/root/proc`, stop };
 }

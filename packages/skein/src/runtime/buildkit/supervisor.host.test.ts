@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { NetworkNamespace } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { TestClock } from '../../base/time/testing-clock.ts';
+import type { ConnectStep } from './step-networks.ts';
 import { idleMs, Supervisor, type SupervisorOptions } from './supervisor.ts';
 
 const socket = `process.argv[process.argv.indexOf('--addr') + 1].slice('unix://'.length)`;
@@ -25,12 +29,26 @@ test('buildkitd starts with a build, again after its death, and stops when it is
   const [clock, logger] = [new TestClock(), silentLogger()];
   const warnings = context.mock.method(logger, 'warn');
   let nameservers = ['192.0.2.53'];
+  const connected = new Set<bigint>();
+  const connectStep: ConnectStep = async (path) => {
+    using namespace = NetworkNamespace.open(path);
+    const { inode } = namespace;
+    if (connected.has(inode)) throw new Error('the bridge has no "free" address');
+    connected.add(inode);
+    return { [Symbol.asyncDispose]: async () => void connected.delete(inode) };
+  };
+  /** Calls the plugin as buildkitd does. */
+  const plugin = (CNI_COMMAND: string, CNI_CONTAINERID: string, { fd }: NetworkNamespace) =>
+    promisify(execFile)(join(directory.path, 'run/cni/skein'), {
+      env: { PATH: path, CNI_COMMAND, CNI_CONTAINERID, CNI_NETNS: `/proc/${process.pid}/fd/${fd}` },
+    });
   await using supervisor = new Supervisor({
     directory: join(directory.path, 'state'),
     runDirectory: join(directory.path, 'run'),
     registries: () => ({ mirrors: [], insecure: [], certificateDirectories: [] }),
     resolver: async () => ({ nameservers, search: ['lan'], options: [] }),
     runtime: { list: async () => [] },
+    connectStep,
     logger,
     clock,
   } as unknown as SupervisorOptions);
@@ -43,13 +61,21 @@ test('buildkitd starts with a build, again after its death, and stops when it is
   writeFileSync(program, listening);
   (await supervisor.connect())[Symbol.dispose]();
   const first = pid();
+  using step = NetworkNamespace.temporary();
+  assert.equal((await plugin('ADD', 'one', step)).stdout, '{"cniVersion":"0.3.1"}\n');
+  assert.deepEqual([...connected], [step.inode]);
+  await assert.rejects(plugin('ADD', 'two', step), { stdout: '{"msg":"the bridge has no \\"free\\" address"}\n' });
+  await plugin('DEL', 'one', step);
+  await plugin('ADD', 'three', step);
   process.kill(first, 'SIGKILL');
+  await eventually('its steps have left the bridge', () => connected.size === 0);
   await eventually('its death is logged', () => warnings.mock.callCount() === 1);
 
   const build = await supervisor.connect();
   assert.notEqual(pid(), first);
   const configuration = (): string => readFileSync(join(directory.path, 'run/buildkitd.toml'), 'utf8');
-  assert.equal(configuration(), '[dns]\nnameservers = ["192.0.2.53"]\nsearchDomains = ["lan"]\noptions = []\n');
+  assert.match(configuration(), /^\[worker\.oci]\nnetworkMode = "cni"\n/);
+  assert.match(configuration(), /\[dns]\nnameservers = \["192.0.2.53"]\nsearchDomains = \["lan"]\noptions = \[]\n$/);
   const second = pid();
   nameservers = ['192.0.2.54'];
   (await supervisor.connect())[Symbol.dispose]();
@@ -68,4 +94,5 @@ test('buildkitd starts with a build, again after its death, and stops when it is
   });
   assert.equal(await supervisor.removeCache(), true);
   assert.equal(await supervisor.size(), 0);
+  assert.equal(existsSync(join(directory.path, 'run/cni/skein')), false);
 });

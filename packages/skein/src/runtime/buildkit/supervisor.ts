@@ -20,7 +20,7 @@ import {
 } from '../../base/index.ts';
 import type { ResolvConf } from '../../net/discovery/index.ts';
 import { diskUsage } from '../build/index.ts';
-import type { RegistrySettings } from '../container/index.ts';
+import { mountsBelow, type RegistrySettings, unmount } from '../container/index.ts';
 import type { PullProgress } from '../container/types.ts';
 import { dial } from './grpc.ts';
 import {
@@ -31,6 +31,7 @@ import {
   runContainer,
   runProgram,
 } from './launchers.ts';
+import { type ConnectStep, removePlugins, StepNetworks } from './step-networks.ts';
 
 export interface SupervisorOptions extends Containers {
   /** For the cache of Skein's own BuildKit. */
@@ -43,6 +44,7 @@ export interface SupervisorOptions extends Containers {
   readonly registries: () => RegistrySettings;
   /** For the steps of Skein's own BuildKit. */
   readonly resolver: () => Promise<ResolvConf>;
+  readonly connectStep: ConnectStep;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
@@ -93,6 +95,8 @@ export class Supervisor implements AsyncDisposable {
   readonly #watchers = new Set<(line: PullProgress) => void>();
   #starting: Promise<void> | undefined;
   #program: Program | undefined;
+  /** From before the start of `#program` until after its end. */
+  #steps: StepNetworks | undefined;
   /** The one that `#program` started with. */
   #resolver: ResolvConf | undefined;
   #users = 0;
@@ -100,7 +104,10 @@ export class Supervisor implements AsyncDisposable {
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
-    this.#inBackground(() => removeContainer(options));
+    this.#inBackground(async () => {
+      await removeContainer(options);
+      await this.#releaseSteps();
+    });
   }
 
   get #clock(): Clock {
@@ -120,7 +127,13 @@ export class Supervisor implements AsyncDisposable {
     try {
       if (address === undefined) {
         this.#starting ??= this.#changes
-          .run(() => this.#start())
+          .run(async () => {
+            try {
+              await this.#start();
+            } finally {
+              await this.#releaseSteps();
+            }
+          })
           .finally(() => {
             this.#starting = undefined;
           });
@@ -167,15 +180,19 @@ export class Supervisor implements AsyncDisposable {
     const launch = { state, run, registries: this.#options.registries() };
     for (const path of [state, run]) await mkdir(path, { recursive: true, mode: 0o700 });
     await rm(join(run, 'buildkitd.sock'), { force: true });
-    await writeFile(join(run, 'buildkitd.toml'), configurationOf(launch.registries, resolver));
+    await writeFile(join(run, 'buildkitd.toml'), configurationOf(launch, resolver));
     const path = findProgram('buildkitd');
     logger.info(path ? { path } : { image }, 'starting BuildKit');
     const report = (line: PullProgress): void => {
       for (const watcher of this.#watchers) watcher(line);
     };
+    await this.#releaseSteps();
+    const steps = await StepNetworks.open(run, this.#options.connectStep, logger);
+    this.#steps = steps;
     const program = path
       ? runProgram(path, launch)
       : await runContainer(image, launch, this.#options, { report, signal });
+    steps.serve(program.processes);
     let lastWords: string | undefined;
     void program.ended.then((log) => {
       lastWords = log;
@@ -183,6 +200,7 @@ export class Supervisor implements AsyncDisposable {
       // The next build starts another.
       this.#program = undefined;
       logger.warn({ log }, 'BuildKit has ended');
+      this.#inBackground(() => this.#releaseSteps());
     });
     const deadline = performance.now() + startTimeoutMs;
     while (!(await isServing(this.#ownAddress)) || lastWords !== undefined) {
@@ -201,6 +219,19 @@ export class Supervisor implements AsyncDisposable {
     const program = this.#program;
     this.#program = undefined;
     await program?.stop();
+    await this.#releaseSteps();
+  }
+
+  /** Removes what is left of the networks of steps, unless BuildKit runs. */
+  async #releaseSteps(): Promise<void> {
+    if (this.#program) return;
+    const { directory, runDirectory } = this.#options;
+    await this.#steps?.[Symbol.asyncDispose]();
+    this.#steps = undefined;
+    await removePlugins(runDirectory);
+    // A killed BuildKit leaves its namespaces mounted.
+    if (existsSync(directory))
+      for (const path of await mountsBelow(directory)) if (path.includes('/net/cni/')) await unmount(path);
   }
 
   /** @returns the bytes of the cache on this host. */
