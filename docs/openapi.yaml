@@ -4394,6 +4394,9 @@ components:
               type: array
               items:
                 $ref: "#/components/schemas/HttpsNode"
+            MissedImage:
+              description: Set if the proxy still has an earlier release's image, because the update to this one was rolled back.
+              type: string
         names:
           type: array
           items:
@@ -4502,6 +4505,9 @@ components:
             $ref: "#/components/schemas/HttpsNode"
         Settings:
           $ref: "#/components/schemas/HttpsSettings"
+        MissedImage:
+          description: Set if the proxy still has an earlier release's image, because the update to this one was rolled back.
+          type: string
     KilledStopFacts:
       description: The last task that was stopped has used up its grace period.
       type: object

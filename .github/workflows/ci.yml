@@ -129,7 +129,7 @@ jobs:
           fi
       - uses: ./.github/actions/debian
         with:
-          command: sh scripts/setup.sh --package && npm run build
+          command: sh scripts/setup.sh --package && npm run check:proxy && npm run build
       # A step of its own, so that the tools of the build do not get the key.
       - uses: ./.github/actions/debian
         env:

@@ -79,6 +79,15 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (cont
     assert.match(await must('skein trace shop_web api:8080', 1), /shares no network/);
   });
 
+  await context.test('a request that has reached a task is not repeated, and large headers pass', async () => {
+    const hangUp = `nc -ll -p 8080 -e sh -c 'head -n 1 >>/tmp/seen'`;
+    const label = '--label skein.https=api.example.com/crash:8080';
+    await must(`skein service create -q --update-monitor 100ms --name crash ${label} echo ${hangUp}`);
+    assert.equal(await get('https://api.example.com/crash', '-w', '%{http_code}'), '502');
+    assert.equal(await must('skein service exec crash grep -c GET /tmp/seen; skein service rm crash'), '1\ncrash\n');
+    assert.match(await get('https://shop.example.com/a', '-H', `Cookie: a=${'b'.repeat(40_000)}`), /^ \/a /);
+  });
+
   await context.test('a snippet applies to its path, and a bad one fails only its deployment', async () => {
     const file = fileOf(`${page}#a-snippet-for-caddy`, 'yaml');
     await must(write('admin', file));

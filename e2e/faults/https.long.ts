@@ -1,11 +1,11 @@
 /** HTTPS with real Caddy, Pebble and three managers, through dead leaders, updates, renewals, a lost host and a restore. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
+import { defaultProxyImage } from '../../packages/skein/src/base/containers/proxy-image.ts';
 import { Cluster } from '../support/cluster.ts';
 import { caddy, Internet } from '../support/https/internet.ts';
-import { type Visits, visitingNotice } from '../support/https/visitors.ts';
+import type { Pace, Visits } from '../support/https/visitors.ts';
 import { killHost } from '../support/kill-host.ts';
 import { until } from '../support/patience.ts';
 import { cutPower } from '../support/power-cut.ts';
@@ -29,30 +29,8 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
   const untilCurrent = () =>
     until('all proxies are current', async () => !/outdated|unknown/.test(await skein('https inspect')));
   const proxies = () => skein('service ps -q skein-https');
-  /** Asks these nodes for `web` during the action, and keeps WebSockets to `chat`. */
-  const visiting = async (
-    nodes: readonly string[],
-    pace: 'steady' | 'hasty',
-    action: () => Promise<unknown>,
-  ): Promise<Visits> => {
-    const program = [
-      process.execPath,
-      join(import.meta.dirname, '../support/https/visitors.ts'),
-      internet.at('root.crt'),
-    ];
-    const visitors = cluster.start('outside', [
-      ...program,
-      pace,
-      nameOf('web'),
-      nameOf('chat'),
-      ...nodes.map((each) => internet.addressOf(each)),
-    ]);
-    await until(
-      () => `the visitors begin: ${visitors.stderrSoFar()}`,
-      () => visitors.stderrSoFar().includes(visitingNotice),
-    );
-    await action().finally(() => visitors.stop());
-    const visits = JSON.parse((await visitors.finished).stdout) as Visits;
+  const visiting = async (nodes: readonly string[], pace: Pace, action: () => Promise<unknown>): Promise<Visits> => {
+    const visits = await internet.visit(nodes, pace, action);
     t.diagnostic(JSON.stringify(visits.results));
     return visits;
   };
@@ -142,7 +120,7 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     await until('its proxy is gone', async () => (await cluster.mustAsync('node3', 'docker ps -q')) === '');
     assert.ok(await isServed('web', 'node3'));
     await skein('node update --availability active node3');
-    await skein('tag caddy:2.11.2-alpine own-caddy:1');
+    await skein(`tag ${defaultProxyImage.tag} own-caddy:1`);
     await skein('swarm update --https-image own-caddy:1');
     assert.equal(
       await skein('service ps --filter desired-state=running --format {{.Image}} skein-https'),

@@ -79,7 +79,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein(
       `swarm/manager/https/ swarm/manager/control/https tasks/https/ api/routes/https.ts cli/commands/https.ts`,
     ),
-    tests: words('faults/https upgrade/from-stored-data vm/tutorial'),
+    tests: words('faults/https upgrade/proxy upgrade/from-stored-data vm/tutorial'),
   },
   schedules: {
     sources: skein('swarm/manager/cron/ swarm/spec/schedule'),

@@ -9,7 +9,9 @@ import { outsideAddresses } from '../../../packages/skein/src/lab/underlay.ts';
 import { type Cluster, eventually, type Outcome } from '../cluster.ts';
 import { condaProgram } from '../conda.ts';
 import { type Image, layerOf, programFiles, writeImages, writeLayer } from '../images.ts';
+import { until } from '../patience.ts';
 import { writeUbuntuRootfs } from '../ubuntu.ts';
+import { type Pace, type Visits, visitingNotice } from './visitors.ts';
 
 const [outsideAddress] = outsideAddresses('ipv4').outside;
 export const caddy = condaProgram('caddy');
@@ -97,6 +99,19 @@ export class Internet implements Disposable {
       ...flags,
       url,
     ]);
+  }
+
+  /** Asks these nodes for web.example.com during the action, and keeps WebSockets to chat.example.com. */
+  async visit(nodes: readonly string[], pace: Pace, action: () => Promise<unknown>): Promise<Visits> {
+    const program = [process.execPath, join(import.meta.dirname, 'visitors.ts'), this.at('root.crt'), pace];
+    const addresses = nodes.map((each) => this.addressOf(each));
+    const visitors = this.#cluster.start('outside', [...program, 'web.example.com', 'chat.example.com', ...addresses]);
+    await until(
+      () => `the visitors begin: ${visitors.stderrSoFar()}`,
+      () => visitors.stderrSoFar().includes(visitingNotice),
+    );
+    await action().finally(() => visitors.stop());
+    return JSON.parse((await visitors.finished).stdout) as Visits;
   }
 
   /** The programs end with the lab. */

@@ -19,6 +19,8 @@ export interface Visits {
   readonly openSockets: number;
 }
 
+export type Pace = 'steady' | 'hasty';
+
 export const visitingNotice = 'visiting';
 
 async function visit(

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { HttpsStatus, Task, Timeline } from '../../../packages/skein/src/base/engine-api/index.ts';
+import { defaultProxyImage } from '../../../packages/skein/src/base/containers/proxy-image.ts';
+import type { Task, Timeline } from '../../../packages/skein/src/base/engine-api/index.ts';
 import { eventually } from '../../support/cluster.ts';
 import { spyOnLogins } from '../../support/login-spy.ts';
 import { SshKeys } from '../../support/ssh-keys.ts';
@@ -150,9 +151,9 @@ export async function assertTimeline(host: Host, { api }: Answers): Promise<void
 }
 
 /** No authority runs, so the certificate can only be the stored one. */
-export async function assertCertificate(host: Host, { api, certificate }: Answers): Promise<void> {
-  const [tag = ''] = (api['/skein/https'] as HttpsStatus).Settings.Image.split('@');
-  await host.loadProxy(tag);
+export async function assertCertificate(host: Host, { certificate }: Answers): Promise<void> {
+  // The proxy starts only if it has got today's image.
+  await host.loadProxy(defaultProxyImage.tag);
   await host.cluster.mustAsync(hostName, 'docker service update -d --constraint-rm node.labels.proxy==yes skein-https');
   assert.equal(await host.certificate(), certificate);
 }

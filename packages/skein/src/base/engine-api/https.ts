@@ -58,4 +58,6 @@ export type HttpsStatus = {
   Routes: HttpsRoute[];
   Nodes: HttpsNode[];
   Settings: HttpsSettings;
+  /** Set if the proxy still has an earlier release's image, because the update to this one was rolled back. */
+  MissedImage?: string;
 };

@@ -2,6 +2,7 @@
  * A node announces what it can do as engine plugins of the type `Skein` in its description, which every manager stores
  * unchanged. A dockerd announces nothing.
  */
+import { defaultProxyImage } from '../containers/proxy-image.ts';
 import { naturalOrder } from '../text/natural-order.ts';
 
 const pluginType = 'Skein';
@@ -36,6 +37,8 @@ const builtIn = [
   'image-orders',
   // The node runs the proxy of skein.https and the tasks behind it. As the leader, it orders their certificates.
   'https',
+  // The node's release has this default image for the proxy.
+  defaultProxyImage.tag,
   // The node checks the owner of a limited task's volumes, and publishes no host name of it on a shared network.
   'grant-limits',
 ] as const;

@@ -5,6 +5,7 @@
 import { Allocator, type LocalRoute, type Quarantine } from './allocator/index.ts';
 import { BalanceLabels } from './balance-labels.ts';
 import { RootRotation } from './ca/index.ts';
+import { upgradeProxyImage } from './control/https.ts';
 import { checkNewProxy } from './control/https-labels.ts';
 import { JobClock } from './cron/index.ts';
 import { ProxyKeeper, reconcileProxy } from './https/index.ts';
@@ -40,7 +41,10 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
     new ClaimRecorder(options, options.survey),
     new TaskRecall(options),
     new Orchestrator(options, { successors: options.successors, spares }),
-    new ProxyKeeper(options, (tx) => reconcileProxy(tx, options, checkNewProxy)),
+    new ProxyKeeper(options, (tx) => {
+      reconcileProxy(tx, options, checkNewProxy);
+      upgradeProxyImage(tx);
+    }),
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine, options.survey),
     new BalanceLabels(options),

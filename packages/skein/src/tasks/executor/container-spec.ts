@@ -43,8 +43,8 @@ function nanoseconds(duration: Duration | undefined): number {
 }
 
 /** @returns the grace period of a stop, in seconds. */
-export function stopGraceSeconds(spec: ContainerSpec): number {
-  return spec.stopGracePeriod ? Math.ceil(nanoseconds(spec.stopGracePeriod) / 1e9) : defaultStopGraceSeconds;
+export function stopGraceSeconds(spec: ContainerSpec, byDefault = defaultStopGraceSeconds): number {
+  return spec.stopGracePeriod ? Math.ceil(nanoseconds(spec.stopGracePeriod) / 1e9) : byDefault;
 }
 
 /**

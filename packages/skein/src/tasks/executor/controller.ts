@@ -49,7 +49,7 @@ import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
 import { checkOwners, withOwner } from './own-volumes.ts';
-import type { ProxyHost } from './proxy-host.ts';
+import { type ProxyHost, proxyGraceSeconds } from './proxy-host.ts';
 import { checkDisks, noteDisks } from './task-disks.ts';
 import { ImageFetch, type TaskImagesOptions } from './task-images.ts';
 import { checkBindSources, mountSpec, volumeNames, withSocket } from './task-mounts.ts';
@@ -226,6 +226,7 @@ export class ContainerController implements TaskController {
       const state = this.#context.runtime.state(this.containerId);
       if (state.Running) {
         await this.#context.network.drain(this.containerId, signal);
+        await this.#context.proxy?.beforeStop(this.#spec().image, signal);
         await this.#stop();
       }
     }
@@ -267,7 +268,8 @@ export class ContainerController implements TaskController {
   /** @throws TemporaryError: a task has not ended while its container runs, so the step is repeated. */
   async #stop(): Promise<void> {
     try {
-      await this.#context.runtime.stop(this.containerId, { timeout: stopGraceSeconds(this.#spec()) });
+      const timeout = stopGraceSeconds(this.#spec(), this.#context.proxy && proxyGraceSeconds);
+      await this.#context.runtime.stop(this.containerId, { timeout });
     } catch (error) {
       if (error instanceof SkeinError && (error.code === 'NotModified' || error.code === 'NotFound')) return;
       throw new TemporaryError(`cannot stop the container: ${errorText(error)}`, { cause: error });

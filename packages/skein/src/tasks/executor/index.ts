@@ -11,6 +11,6 @@ export { parseGenericResource } from './generic-resources.ts';
 export { adoptVolumes } from './lasting-volumes.ts';
 export { containerIdOf, taskLabel } from './names.ts';
 export { NodePolicy } from './policy.ts';
-export type { ProxyHost } from './proxy-host.ts';
+export { type ProxyHost, proxyGraceSeconds } from './proxy-host.ts';
 export { NodeServiceList } from './service-list.ts';
 export { notePresentDisks } from './task-disks.ts';

@@ -31,8 +31,10 @@ export function caddyfile(
     `header @challenge ${proxyHeader} "${thumbprint}"`,
     `respond @challenge "{re.token.1}.${thumbprint}"`,
   ];
+  // Caddy's own limit of 16 KiB is too low for the cookies of single sign-on.
+  const servers = block('servers', ['protocols h1 h2', 'max_header_size 64KiB']);
   const lines = [
-    ...block('', ['auto_https off', 'persist_config off', ...block('servers', ['protocols h1 h2'])]),
+    ...block('', ['auto_https off', 'persist_config off', ...servers]),
     ...block(`http://:${certificatePort}`, [
       'bind 127.0.0.1',
       ...block('handle /certificates/*', [`root * ${mountPoint}`, 'file_server']),
@@ -77,6 +79,8 @@ function handler({ serviceId, address, port }: Route, snippets: SnippetFiles): s
       'stream_close_delay 365d',
       // A connection to a task on a dead host is aborted, and the next one gets another task.
       'lb_retries 3',
+      // Caddy would also repeat a GET that has reached a task, and may have crashed it. This matches no request.
+      ...block('lb_retry_match', ['not path *']),
       // A kept connection would lead to its task even while that stops.
       ...block('transport http', ['keepalive off', 'dial_timeout 30s']),
     ]),

@@ -28,7 +28,7 @@ async function startProxy() {
     new NodeProxy({
       files: new ProxyFiles(path),
       run,
-      gate: { around: (_id, reload) => reload() },
+      gate: { around: (_id, reload) => reload(), afterReload: async () => {} },
       clock: systemClock,
       logger: silentLogger(),
     }),

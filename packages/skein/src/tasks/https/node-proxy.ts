@@ -15,7 +15,7 @@ import type { ProxyConfig } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { excerptOf } from '../../base/text/excerpt.ts';
 import type { MountSpec } from '../../runtime/container/types.ts';
 import type { ProxyReport } from '../../swarm/rpc/index.ts';
-import type { ProxyHost } from '../executor/index.ts';
+import { type ProxyHost, proxyGraceSeconds } from '../executor/index.ts';
 import type { RunCaddy } from './caddy.ts';
 import { caddyfile, certificateFile, mountPoint, type SnippetFiles } from './caddyfile.ts';
 import { type ProxyFiles, snippetFile } from './files.ts';
@@ -28,7 +28,7 @@ const startPollMs = 200;
 export interface NodeProxyOptions {
   readonly files: ProxyFiles;
   readonly run: RunCaddy;
-  readonly gate: Pick<ReloadGate, 'around'>;
+  readonly gate: Pick<ReloadGate, 'around' | 'afterReload'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -88,6 +88,11 @@ export class NodeProxy implements ProxyHost, Disposable {
   adopt(containerId: string): void {
     this.#stateOf(containerId).isServing = true;
     this.#applyAfter(0);
+  }
+
+  /** Caddy 2.11.2 exits without waiting for the requests that began before its last reload. The node's upgrade causes one. */
+  async beforeStop(image: string, signal: AbortSignal): Promise<void> {
+    if (image.startsWith('caddy:2.11.2-')) await this.#options.gate.afterReload(proxyGraceSeconds * 1000, signal);
   }
 
   async release(containerId: string): Promise<void> {

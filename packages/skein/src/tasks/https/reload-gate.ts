@@ -18,15 +18,20 @@ const restMs = 2_000;
 export class ReloadGate {
   readonly #network: Pick<ContainerNetwork, 'sandbox'>;
   readonly #clock: Clock;
-  #restsUntil = 0;
+  #reloadedAt = -Infinity;
 
   constructor(network: Pick<ContainerNetwork, 'sandbox'>, clock: Clock) {
     this.#network = network;
     this.#clock = clock;
   }
 
+  /** Resolves when the last reload is this old. */
+  async afterReload(ageMs: number, signal: AbortSignal): Promise<void> {
+    await delay(this.#clock, Math.max(0, this.#reloadedAt + ageMs - this.#clock.elapsed()), signal);
+  }
+
   async around<Result>(containerId: string, reload: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    await delay(this.#clock, Math.max(0, this.#restsUntil - this.#clock.elapsed()), signal);
+    await this.afterReload(restMs, signal);
     const path = this.#network.sandbox(containerId)?.key;
     if (path === undefined) return await reload();
     using namespace = NetworkNamespace.open(path);
@@ -38,7 +43,7 @@ export class ReloadGate {
       await delay(this.#clock, handshakeMs, signal);
       return await reload();
     } finally {
-      this.#restsUntil = this.#clock.elapsed() + restMs;
+      this.#reloadedAt = this.#clock.elapsed();
       dropRequests(namespace, []);
     }
   }

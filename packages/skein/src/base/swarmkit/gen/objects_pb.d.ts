@@ -1117,6 +1117,13 @@ export declare type HttpsSettings = Message<"docker.swarmkit.v1.HttpsSettings"> 
    * @generated from field: docker.swarmkit.v1.ServiceSpec former_proxy = 5;
    */
   formerProxy?: ServiceSpec | undefined;
+
+  /**
+   * The default image that the leader has last given the proxy after an upgrade. It tries each one once.
+   *
+   * @generated from field: string tried_image = 6;
+   */
+  triedImage: string;
 };
 
 /**

@@ -15,6 +15,7 @@ import { nodeOf, readSwarm } from './join-plan.ts';
 import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
 import { updateAdvice } from './origin.ts';
 import { originAdvice, packageFor, packagesFor } from './packages.ts';
+import { untilProxyIsUpgraded } from './proxy.ts';
 import { announce, examine, HostLines, resumably } from './report.ts';
 import { isManager, problemOf, upgradeOrder } from './roles.ts';
 import { teachManagers } from './saved-context.ts';
@@ -69,7 +70,8 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
     out.write(`All hosts run Skein ${version} already.\n${originAdvice(sources)}`);
-    return teachManagers(context, existing.nodes);
+    teachManagers(context, existing.nodes);
+    return await untilProxyIsUpgraded(context, manager);
   }
   const unlockKey = await unlockKeyOf(context, existing);
   await resumably(context, async () => {
@@ -94,6 +96,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   });
   out.write(`${reportText(report)}All hosts run Skein ${version}.\n${updateAdvice(version)}`);
   teachManagers(context, existing.nodes);
+  await untilProxyIsUpgraded(context, manager);
 }
 
 async function upgradeHost(

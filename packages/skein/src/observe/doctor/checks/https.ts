@@ -29,6 +29,17 @@ const proxyFails = findingKind(
   }),
 );
 
+const imageMissed = findingKind(
+  { name: 'https-proxy-outdated', check: 'https', reports: "a proxy that could not get this release's image" },
+  (image: string) => ({
+    severity: 'warn',
+    subject: 'the HTTPS proxy still has the Caddy of an earlier release',
+    seen: `the update to ${image} was rolled back`,
+    remedy: 'let all nodes pull or load that image; then: skein swarm update --https-image ""',
+    about: { services: [proxyName] },
+  }),
+);
+
 const routeBroken = findingKind(
   {
     name: 'https-route-broken',
@@ -183,7 +194,7 @@ export function checkHttps(view: View): Finding[] {
   if (cluster === undefined)
     return [notChecked('only a manager knows the names of HTTPS', { remedy: 'run skein doctor on a manager' })];
   if (https === undefined) return [];
-  const { Routes, Nodes, Time } = https.status;
+  const { Routes, Nodes, Time, MissedImage } = https.status;
   const byName = new Map(Routes.filter(({ Problem }) => !Problem).map((route) => [route.Name, route]));
   const failed = Map.groupBy(
     Nodes.filter(({ State }) => State === 'failed'),
@@ -191,6 +202,7 @@ export function checkHttps(view: View): Finding[] {
   );
   return [
     ...[...failed.values()].map((nodes) => proxyFails(nodes)),
+    ...(MissedImage ? [imageMissed(MissedImage)] : []),
     ...Routes.filter(({ Problem, Listening }) => Problem || Listening).map((route) => routeBroken(route)),
     ...[...byName.values()].flatMap((route) => certificateFinding(route, Date.parse(Time)) ?? []),
     ...lookupFindings(https.names, byName),

@@ -1,15 +1,19 @@
 /** Changes the settings of HTTPS, and asks for certificates. */
 import { clone, create } from '@bufbuild/protobuf';
+import { defaultProxyImage } from '../../../base/containers/proxy-image.ts';
 import { didYouMean, SkeinError } from '../../../base/index.ts';
 import { quoted, skeinLabels } from '../../../base/labels/index.ts';
+import { hasFeature } from '../../../base/swarmkit/features.ts';
 import { HttpsSettingsSchema } from '../../../base/swarmkit/gen/objects_pb.js';
-import { ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { type ContainerSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import {
   allowedAt,
   changeRecord,
   checkSettings,
   findProxy,
+  imageUpgradeOf,
   orderedNames,
   recordOf,
   settingsOf,
@@ -37,7 +41,9 @@ export function httpsControl({
           ...(change.Image !== undefined && { image }),
         };
         tx.update('cluster', { ...cluster, https });
-        if (change.Image !== undefined) updateProxyImage(tx);
+        if (change.Image === undefined) return;
+        const named = settingsOf(tx).image;
+        updateProxy(tx, { image: named.image, imagePin: named.imagePin, pullOptions: undefined });
       }),
     requestCertificate: (name) =>
       store.update((tx) => {
@@ -58,12 +64,24 @@ export function httpsControl({
   };
 }
 
-function updateProxyImage(tx: WriteTransaction): void {
+/** Gives the proxy this release's default image. That waits for the last node's upgrade, so that no daemon restarts meanwhile. */
+export function upgradeProxyImage(tx: WriteTransaction): void {
+  if (imageUpgradeOf(tx) !== 'due') return;
+  const nodes = tx
+    .list('node')
+    .filter((node) => node.status?.state !== NodeStatus_State.DOWN && hasFeature(node, 'https'));
+  if (!nodes.every((node) => hasFeature(node, defaultProxyImage.tag))) return;
+  const image = defaultProxyImage.pinned;
+  const { https = create(HttpsSettingsSchema), ...cluster } = theCluster(tx);
+  tx.update('cluster', { ...cluster, https: { ...https, triedImage: image } });
+  updateProxy(tx, { image });
+}
+
+function updateProxy(tx: WriteTransaction, change: Partial<ContainerSpec>): void {
   const stored = findProxy(tx);
   const spec = stored?.spec && clone(ServiceSpecSchema, stored.spec);
   if (stored === undefined || spec?.task?.runtime.case !== 'container') return;
-  const { image, imagePin } = settingsOf(tx).image;
-  Object.assign(spec.task.runtime.value, { image, imagePin, pullOptions: undefined });
+  Object.assign(spec.task.runtime.value, change);
   const service = { ...stored };
   replaceSpec(tx, service, spec, stored.meta?.version?.index ?? 0n);
   tx.update('service', service);

@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
+import { defaultProxyImage, formerProxyImages } from '../../../base/containers/proxy-image.ts';
 import { compileRules, decide } from '../../../base/policy/index.ts';
 import { ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   ConfigSpecSchema,
+  ContainerSpecSchema,
   EndpointSpec_ResolutionMode,
   EndpointSpecSchema,
   SecretSpecSchema,
@@ -101,6 +103,43 @@ test("an update of a service changes nothing in the proxies' configuration", asy
   cluster.checkFailures();
   assert.equal(configOf(cluster).version, version);
 });
+
+const [formerImage = ''] = formerProxyImages;
+for (const [name, running, isNamed, fails, expected] of [
+  ['the default of an earlier release is replaced', formerImage, false, false, defaultProxyImage.pinned],
+  ['a new image that fails is tried once, and reported', formerImage, false, true, formerImage],
+  ['an image that the settings name stays', formerImage, true, false, formerImage],
+  ['an image that the service was given stays', 'own:1', false, false, 'own:1'],
+] as const)
+  test(`after the last node's upgrade, ${name}`, async () => {
+    await using cluster = new TestCluster();
+    cluster.addNode('n2');
+    const rename = (from: string, name: string) =>
+      cluster.changeNode('n2', ({ description }) => {
+        Object.assign(description?.engine?.plugins.find((each) => each.name === from) ?? assert.fail(), { name });
+      });
+    rename(defaultProxyImage.tag, 'old');
+    if (isNamed) cluster.control.configureHttps({ Image: running }, create(ContainerSpecSchema, { image: running }));
+    deploy(cluster, 'a', serving('a.example.com:80'));
+    const { id } = cluster.control.findService('skein-https');
+    cluster.update(id, (spec) => setImage(spec, running));
+    cluster.run(60_000);
+    const status = () => cluster.store.view((tx) => describeHttps(tx, new Map(), 0));
+    assert.equal(status().Settings.Image, running);
+    cluster.behaviour = ({ spec }) =>
+      fails && JSON.stringify(spec?.runtime.value, ['image']).includes(defaultProxyImage.tag)
+        ? TaskState.FAILED
+        : TaskState.RUNNING;
+    rename('old', defaultProxyImage.tag);
+    cluster.run(120_000);
+    const tasks = runningIds(cluster, 'skein-https');
+    cluster.run(120_000);
+    assert.deepEqual([tasks.length, runningIds(cluster, 'skein-https')], [2, tasks]);
+    assert.deepEqual(
+      [status().Settings.Image, status().MissedImage],
+      [expected, fails ? defaultProxyImage.pinned : undefined],
+    );
+  });
 
 test('an automatic rollback brings the label and the proxy back', async () => {
   await using cluster = new TestCluster();

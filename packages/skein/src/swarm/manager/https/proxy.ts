@@ -1,6 +1,7 @@
 /** Keeps the proxy's service and network while any service has the label skein.https, and removes them afterwards. */
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
+import { defaultProxyImage, formerProxyImages } from '../../../base/containers/proxy-image.ts';
 import { newObjectId, RpcError } from '../../../base/index.ts';
 import { proxyName, proxyPorts, skeinLabels } from '../../../base/labels/index.ts';
 import {
@@ -41,6 +42,15 @@ export const isProxy = ({ spec }: Service): boolean => spec?.task?.https === Tas
 export function findProxy(tx: ReadTransaction): Service | undefined {
   const service = tx.findByName('service', proxyName);
   return service && isProxy(service) ? service : undefined;
+}
+
+/** @returns the state of a proxy that has an earlier release's default image, which the user has not named. */
+export function imageUpgradeOf(tx: ReadTransaction): 'due' | 'rolled back' | undefined {
+  const runtime = findProxy(tx)?.spec?.task?.runtime;
+  const https = tx.list('cluster')[0]?.https;
+  if (runtime?.case !== 'container' || !formerProxyImages.includes(runtime.value.image) || https?.image)
+    return undefined;
+  return https?.triedImage === defaultProxyImage.pinned ? 'rolled back' : 'due';
 }
 
 /** Caddy starts without a configuration. The node loads one before the task gets connections. */
@@ -144,7 +154,7 @@ function createNetwork(tx: WriteTransaction, allocation: NetworkAllocationOption
   tx.create('network', network);
 }
 
-/** The control reconciles with each request. This loop follows automatic rollbacks, and the end of the last task. */
+/** The control reconciles with each request. This loop follows automatic rollbacks, the end of the last task, and upgrades of nodes. */
 export class ProxyKeeper implements LoopTask {
   readonly name = 'HTTPS proxy';
   readonly #context: LoopContext;
@@ -157,7 +167,8 @@ export class ProxyKeeper implements LoopTask {
 
   notice(events: readonly StoreEvent[]): boolean {
     return events.some(
-      ({ table, object }) => table === 'service' || (table === 'task' && (object as Task).spec?.https),
+      ({ table, object }) =>
+        table === 'service' || table === 'node' || (table === 'task' && (object as Task).spec?.https),
     );
   }
 

@@ -12,7 +12,7 @@ import { labelsOf, nameOf } from '../policy.ts';
 import { createdMs, isAlive, isServing, isWanted } from '../tasks.ts';
 import type { Certificate } from './certificate.ts';
 import { proxyConfigOf } from './feed.ts';
-import { findProxy } from './proxy.ts';
+import { findProxy, imageUpgradeOf } from './proxy.ts';
 import { recordOf } from './records.ts';
 import { failureOf, issuedIn, nextOrderAt } from './schedule.ts';
 import { settingsOf } from './settings.ts';
@@ -67,6 +67,7 @@ export function describeHttps(tx: ReadTransaction, answers: ReadonlyMap<Node, An
       ...{ Authority: authority, AuthorityRoot: authorityRoot, Contact: contact },
       Image: (proxy?.case === 'container' ? proxy.value : image).image,
     },
+    ...(imageUpgradeOf(tx) === 'rolled back' && { MissedImage: image.image }),
   };
 }
 
