@@ -1,6 +1,7 @@
 /** The backup before an upgrade. It never leaves its manager, which has the same secrets anyway. */
 import { posix } from 'node:path';
-import { upgradeBackupFile } from '../../../base/state/index.ts';
+// The folder's index would load native code, which a client lacks.
+import { upgradeBackupFile } from '../../../base/state/layout.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import { installedProgram, type Server, socketPath } from './server.ts';
 
