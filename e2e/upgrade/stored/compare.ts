@@ -26,7 +26,11 @@ const hostConfig = ['NetworkMode', 'PortBindings', 'RestartPolicy', 'Binds', 'Tm
 export const ofSwarm: Readonly<Record<string, Kept>> = {
   '/swarm': { members: ['ID', 'CreatedAt', 'JoinTokens', 'TLSInfo', ...swarmSpec] },
   '/nodes': dataObject,
-  '/services': { members: ['ID', 'CreatedAt', 'Spec', 'PreviousSpec', 'Endpoint'] },
+  '/services': {
+    members: ['ID', 'CreatedAt', 'Spec', 'PreviousSpec', 'Endpoint'],
+    // An upgrade updates the proxy.
+    only: (service) => memberOf(service, 'Spec.Name') !== 'skein-https',
+  },
   '/secrets': dataObject,
   '/configs': dataObject,
   '/networks': { members: network, only: ({ Scope }) => Scope === 'swarm' },
