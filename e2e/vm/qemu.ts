@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Some machines have /dev/kvm without a processor for it. Then QEMU emulates one, which is slow. */
-const accelerator = /\b(vmx|svm)\b/.test(readFileSync('/proc/cpuinfo', 'utf8')) ? 'kvm' : 'tcg';
+export const accelerator = /\b(vmx|svm)\b/.test(readFileSync('/proc/cpuinfo', 'utf8')) ? 'kvm' : 'tcg';
 /** Linux 6.12 crashes on two emulated processors. An old model costs less than `max`. */
 const architectures = {
   amd64: { command: ['qemu-system-x86_64', '-accel', accelerator, '-cpu', 'Nehalem'], console: 'ttyS0' },

@@ -29,15 +29,15 @@ export async function formSwarm(
 }
 
 /** Starts a web server on each machine, and waits until all run. @returns their addresses on the network `net`. */
-export async function serveEverywhere(machines: readonly Machine[]): Promise<string[]> {
+export async function serveEverywhere(machines: readonly Machine[], flags = ''): Promise<string[]> {
   const [manager] = machines;
-  const service = '--name web --network net --mode global --stop-grace-period 1s busybox /bin/busybox httpd -f -h /bin';
-  await manager?.run(`docker service create --detach --no-resolve-image ${service}`);
+  const service = '--name web --mode global --stop-grace-period 1s busybox /bin/busybox httpd -f -h /bin';
+  await manager?.run(`docker service create --detach --no-resolve-image --network net ${flags} ${service}`);
   return Promise.all(
     machines.map((machine) =>
       eventually(
         `a task runs on ${machine.name}`,
-        async () => /(?<=inet )10\.0\.1\.\d+/.exec(await machine.run(`sleep 1; ${inWeb} ip address show eth0`))?.[0],
+        async () => /(?<=inet )10\.0\.1\.\d+/.exec(await machine.run(`sleep 1; ${inWeb} ip address`))?.[0],
         convergenceMs,
       ),
     ),
