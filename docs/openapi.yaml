@@ -1837,6 +1837,26 @@ components:
                 enum:
                   - beside
                   - newer
+        exposed:
+          description: Networks of the mesh or the proxy that carry plaintext of services with an encrypted network.
+          type: array
+          items:
+            type: object
+            required:
+              - network
+              - services
+              - reasons
+            properties:
+              network:
+                type: string
+              services:
+                type: array
+                items:
+                  type: string
+              reasons:
+                type: array
+                items:
+                  type: string
         undeclaredWriters:
           description: Running slots that write to the same data, although no file or label allows that.
           type: array

@@ -14,7 +14,7 @@ test("Docker's conventions hold on a manager that advertises a foreign address, 
   // Lab hosts share the machine's files, and a dockerd of the machine must neither be seen nor touched.
   cluster.must('node2', ['sh', '-c', '[ ! -d /var/lib/docker ] || mount -t tmpfs tmpfs /var/lib/docker']);
   // As CapRover does it. Nothing leads back from this address.
-  const init = cluster.must('node1', 'docker swarm init --advertise-addr 192.0.2.77');
+  const init = cluster.must('node1', 'docker swarm init --advertise-addr 192.168.99.77');
   cluster.must('node1', 'docker network create -d overlay --attachable app');
   deployWeb(cluster);
   const subnetOf = (host: string, network: string) =>
@@ -37,11 +37,11 @@ test("Docker's conventions hold on a manager that advertises a foreign address, 
 
   await context.test("a worker whose own subnet is an overlay network's runs its tasks", async () => {
     assert.equal(subnetOf('node1', 'app'), '10.0.1.0/24');
-    cluster.must('node1', 'ip address add 192.0.2.77/32 dev lo');
+    cluster.must('node1', 'ip address add 192.168.99.77/32 dev lo');
     const routes = [
       'address add 10.0.1.6/24 dev eth0',
       'route add 10.0.2.0/24 dev eth0',
-      'route add 192.0.2.77 via 172.31.1.5',
+      'route add 192.168.99.77 via 172.31.1.5',
     ];
     for (const route of routes) cluster.must('node2', `ip ${route}`);
     cluster.must('node2', `docker swarm join --token ${/--token (\S+)/.exec(init)?.[1]} 172.31.1.5`);

@@ -31,6 +31,8 @@ test('two Debian 12 servers with public addresses become an encrypted cluster', 
   const laptop = await bootLaptop(ethernet, servers);
   const image = join(ethernet.folder, 'ubuntu.tar');
   await writeUbuntuRootfs(image);
+  const create = 'skein cluster create ssh://root@node1 ssh://root@node2 --package skein.deb';
+  assert.match(await laptop.run(`${create} --dry-run`, commandMs), /joins at 10\.99\.0\.2.*WireGuard encrypts/s);
   for (const [index, server] of servers.entries()) {
     server.give(image, 'ubuntu.tar');
     // Only the laptop reaches the private address.
@@ -38,10 +40,7 @@ test('two Debian 12 servers with public addresses become an encrypted cluster', 
       nft 'table inet t { chain i { type filter hook input priority 0; ip saddr 10.99.0.${2 - index} drop; }; }'`);
   }
 
-  const created = await laptop.run(
-    'skein cluster create ssh://root@node1 ssh://root@node2 --package skein.deb',
-    commandMs,
-  );
+  const created = await laptop.run(create, commandMs);
   context.diagnostic(created);
   assert.match(created, /joins at 203\.0\.113\.2.*WireGuard encrypts.*The cluster has 2 nodes/s);
 
@@ -59,4 +58,20 @@ test('two Debian 12 servers with public addresses become an encrypted cluster', 
   assert.ok(packets.filter((line) => line.includes('.4789 > ')).length > 100);
   assert.deepEqual(besideWireguard(packets), []);
   assert.ok(!packets.some((line) => line.includes('GET /busybox')));
+
+  const upgrade = (flags = '') => laptop.run(`skein cluster upgrade --package skein.deb ${flags}`, commandMs);
+  await context.test('an upgrade keeps a chosen VXLAN', async () => {
+    assert.match(await upgrade('--data-path vxlan'), /The data path is vxlan/);
+    assert.doesNotMatch(await upgrade(), /WireGuard|data path/);
+  });
+
+  await context.test('an upgrade changes a plain swarm with a public address to WireGuard', async () => {
+    const [manager, worker] = servers;
+    await worker.run('skein swarm leave');
+    // Only the address of the data path counts for `init`.
+    await manager.run(`set -e; skein swarm leave --force
+      skein swarm init --advertise-addr 203.0.113.1 --data-path-addr ${manager.address}
+      skein node update --label-add skein.ssh=ssh://root@node1 node1`);
+    assert.match(await upgrade(), /node1 has the public address 203\.0\.113\.1.*The data path is wireguard/s);
+  });
 });

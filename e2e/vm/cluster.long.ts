@@ -87,6 +87,8 @@ test('a laptop creates, upgrades, extends and shrinks a cluster', async (context
   for (const server of servers) server.give(image, 'ubuntu.tar');
   await laptop.run(recordSsh);
 
+  const hasWireguard = (await one.run('unshare --net ip link add test type wireguard; echo $?')) === '0\n';
+
   await step('the checks name what is wrong, and change nothing', async () => {
     assert.match(
       await exits(1, create),
@@ -112,11 +114,13 @@ test('a laptop creates, upgrades, extends and shrinks a cluster', async (context
     );
     await two.run('nft delete table inet t; systemd-run --unit taken busybox httpd -f -p 7946');
     await three.run('rm -r /usr/bin/dockerd /var/lib/docker');
-    assert.match(await exits(1, create), /another program on node2 uses port 7946\/tcp/);
+    assert.match(await exits(1, `${create} --data-path vxlan`), /another program on node2 uses port 7946\/tcp/);
     await two.run('systemctl stop taken');
     assert.match(
       await exits(0, `${create} --dry-run`),
-      /node3 .* joins at 10.99.0.3, as a manager\n.*VXLAN on their private network/,
+      hasWireguard
+        ? /node3 .* joins at 10.99.0.3, as a manager\n.*WireGuard encrypts/
+        : /node3 .* joins at 10.99.0.3, as a manager\n.*VXLAN on their private network/,
     );
     for (const server of first) await server.run('! command -v skein && ! test -e /var/cache/skein');
   });
@@ -127,10 +131,9 @@ test('a laptop creates, upgrades, extends and shrinks a cluster', async (context
     await three.run(
       "nft 'add table inet t; add chain inet t i { type filter hook input priority 0; }; add rule inet t i ip saddr { 10.99.0.1, 10.99.0.2 } drop'",
     );
-    const hasWireguard = (await one.run('unshare --net ip link add test type wireguard; echo $?')) === '0\n';
     const plan = await exits(hasWireguard ? 0 : 1, `${create} --dry-run`);
     assert.match(plan, /node3 .* joins at 203.0.113.3, as a manager\n {2}- WireGuard encrypts/);
-    assert.equal(/node1 has a kernel without WireGuard/.test(plan), !hasWireguard);
+    assert.equal(/node1 has a kernel without WireGuard.*--data-path vxlan/.test(plan), !hasWireguard);
     assert.match(await exits(0, `${create} --dry-run --data-path vxlan`), /VXLAN on PUBLIC addresses/);
     await three.run('nft delete table inet t');
     for (const [index, server] of first.entries())

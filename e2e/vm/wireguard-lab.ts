@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { decodeFrame, NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn } from '@skein/netlink';
 import { attachedProgram } from '../../packages/skein/src/net/programs/index.ts';
-import { Cluster } from '../support/cluster.ts';
+import { Cluster, eventually } from '../support/cluster.ts';
 import { assertVxlanPort, framesOf, plaintextPorts } from '../support/data-path.ts';
 import { dockerdSocket } from '../support/dockerd.ts';
 import { MigratingSwarm } from '../support/migration.ts';
@@ -31,7 +31,10 @@ const firewall = (ports: string) => `table inet test; delete table inet test; ta
 function migrate(swarm: MigratingSwarm, host: string): void {
   const { exitCode, stdout, stderr } = swarm.cluster.run(host, swarm.migrateCommand(host), { timeoutMs });
   assert.ok(exitCode === 0 || stderr.includes('everything has moved to Skein'), stdout + stderr);
-  assert.doesNotMatch(stdout, /WARNING|^FAIL|^WARN (?!.*(processors are overloaded|cannot work for seconds))/m);
+  assert.doesNotMatch(
+    stdout,
+    /WARNING|^FAIL|^WARN (?!.*(processors are overloaded|cannot work for seconds|ingress carries plaintext))/m,
+  );
 }
 
 test('a running swarm changes to WireGuard and back', async (context) => {
@@ -54,7 +57,13 @@ test('a running swarm changes to WireGuard and back', async (context) => {
   await run('node1', `${docker} network create -d overlay net`);
   await run('node1', `${docker} network create -d overlay --opt encrypted esp`);
   // An emulated dockerd needs minutes for a task, so the swarm moves without any.
-  if (swarm) for (const host of hosts.toReversed()) migrate(swarm, host);
+  if (swarm) {
+    const idle = '--detach --no-resolve-image --replicas 0 --network esp --publish 8090:80 ubuntu true';
+    await run('node1', `${docker} service create --name inherited ${idle}`);
+    for (const host of hosts.toReversed()) migrate(swarm, host);
+    const isEncrypted = async () => (await run('node1', `${docker} network inspect ingress`)).includes('"ESP"');
+    await eventually('the leader encrypts the mesh for a service of dockerd', isEncrypted, timeoutMs, 2_000);
+  }
   await createWorkload(cluster, workload);
   await openPorts('4789, 7946');
 

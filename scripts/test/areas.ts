@@ -79,7 +79,7 @@ export const areas: Readonly<Record<string, Area>> = {
     sources: skein(
       `swarm/manager/https/ swarm/manager/control/https tasks/https/ api/routes/https.ts cli/commands/https.ts`,
     ),
-    tests: words('faults/https upgrade/proxy upgrade/from-stored-data vm/tutorial'),
+    tests: words('faults/https upgrade/proxy upgrade/from-stored-data vm/shared-networks vm/tutorial'),
   },
   schedules: {
     sources: skein('swarm/manager/cron/ swarm/spec/schedule'),
@@ -99,7 +99,7 @@ export const areas: Readonly<Record<string, Area>> = {
     tests:
       words(`core/balancing core/hosts dockerd/interop- dockerd/data-path faults/by-name faults/data-path faults/dead-daemon
       faults/distance faults/five-managers faults/keeper faults/nemesis. faults/restart-together failures/healthy upgrade/from- upgrade/package.
-      vm/nat`),
+      vm/nat vm/shared-networks`),
   },
   networks: {
     sources: [
@@ -112,7 +112,7 @@ export const areas: Readonly<Record<string, Area>> = {
       faults/dead-daemon faults/keeper faults/leftovers faults/many-containers faults/real-stack faults/state faults/symptoms
       failures/clients failures/connections failures/links
       upgrade/from- upgrade/neighbours upgrade/package. vm/cluster-wireguard vm/daemons vm/data-path
-      vm/encryption vm/ipvs vm/kernel vm/nat vm/oldest-kernel vm/systems`),
+      vm/encryption vm/ipvs vm/kernel vm/nat vm/oldest-kernel vm/shared-networks vm/systems`),
   },
   balancer: {
     sources: skein('net/balancer/ net/flow-cache/ net/user-rules/'),

@@ -68,7 +68,7 @@ describe('every member that dockerd sends', () => {
       advertiseAddress: '',
       dataPathAddress: '',
       dataPathPort: 0,
-      usesWireguard: false,
+      usesWireguard: undefined,
       forceNewCluster: false,
       availability: 'active',
       defaultAddressPool: [],

@@ -16,7 +16,7 @@ import {
 import { checkLogConfig } from '../runtime/container/index.ts';
 import { predefinedLabel } from '../swarm/manager/allocator/index.ts';
 import { createControl } from '../swarm/manager/control/index.ts';
-import type { Control } from '../swarm/manager/index.ts';
+import { type Control, PlaintextNetworks } from '../swarm/manager/index.ts';
 import { volumePolicyOf } from '../swarm/spec/index.ts';
 import { openStore, type Store } from '../swarm/store/index.ts';
 import { difference, type Finding, refusal, refusalsOf } from './findings.ts';
@@ -148,7 +148,12 @@ function checkService(control: Control, { spec }: Service): Finding[] {
   return [
     ...refusalsOf(subject, () => {
       rejectUnsupportedFields('service create', serviceSpec.encode(spec));
-      control.createService(spec);
+      try {
+        control.createService(spec);
+      } catch (error) {
+        // The service keeps running, and the leader encrypts its way when all nodes have moved.
+        if (!(error instanceof PlaintextNetworks)) throw error;
+      }
     }),
     ...(log?.name ? refusalsOf(subject, () => checkLogConfig({ Type: log.name, Config: log.options })) : []),
     ...runtime.value.mounts.flatMap((mount) => checkMount(subject, mount)),

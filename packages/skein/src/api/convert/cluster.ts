@@ -148,6 +148,7 @@ export function clusterInfo(cluster: Cluster) {
     DefaultAddrPool: cluster.defaultAddressPool.length > 0 ? cluster.defaultAddressPool : [...defaultAddressPools],
     SubnetSize: cluster.subnetSize || defaultSubnetSize,
     DataPathPort: cluster.vxlanUdpPort || defaultDataPathPort,
+    ...(cluster.hasChosenVxlan && { DataPath: 'vxlan' }),
     ...(cluster.wireguard && { DataPath: 'wireguard' }),
   };
 }

@@ -7,7 +7,7 @@ import { serviceWarningLines } from '../../base/labels/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import { type ServiceSpec, ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
-import { sharedNameWarnings } from '../../swarm/manager/index.ts';
+import { PlaintextNetworks, sharedNameWarnings } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { checkAddresses } from '../access/addresses.ts';
 import { applyLimits } from '../access/limits.ts';
@@ -54,8 +54,7 @@ export function serviceRoutes(engine: Engine): Route[] {
       const ofImage = await engine.imagePins.pin(spec);
       const ofLabels = serviceWarningLines(serviceSpec.encode(spec));
       const warnings = [...ofLabels, ...ofLimits, ...ofLogin, ...ofVolumes, ...ofNames, ...ofSite, ...ofImage];
-      control.store.view((tx) => checkAddresses(tx, call.role, spec));
-      const { id } = deployed(control, call, () => control.createService(spec));
+      const { id } = await stored(control, call, spec, () => control.createService(spec));
       return json({ ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
     }),
     get('/services/:id', (call) => {
@@ -76,6 +75,21 @@ export function serviceRoutes(engine: Engine): Route[] {
 /** Tells the timeline who makes a change. */
 const deployed = <Result>({ recorder }: Control, call: Call, change: () => Result): Result =>
   recorder ? recorder.by(call.who(), change) : change();
+
+/** Stores a service. If it needs the mesh or the proxy's network encrypted, that comes first, so that no task sends plaintext. */
+async function stored(control: Control, call: Call, spec: ServiceSpec, change: () => Service): Promise<Service> {
+  const attempt = (): Service => {
+    control.store.view((tx) => checkAddresses(tx, call.role, spec));
+    return deployed(control, call, change);
+  };
+  try {
+    return attempt();
+  } catch (error) {
+    if (!(error instanceof PlaintextNetworks)) throw error;
+    await control.encryptNetworks(error, call.signal);
+    return attempt();
+  }
+}
 
 function listServices({ swarm }: Engine, call: Call) {
   const filters = parseFilters(call.query.get('filters'), serviceFilters);
@@ -135,9 +149,8 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
           ...(await checkSite(engine, spec, current.spec, call.signal)),
           ...(await engine.imagePins.pin(spec, current)),
         ];
-  control.store.view((tx) => checkAddresses(tx, call.role, next));
   const labels = next.annotations?.labels;
-  deployed(control, call, () => control.updateService(current.id, version, spec, { rollback, labels }));
+  await stored(control, call, next, () => control.updateService(current.id, version, spec, { rollback, labels }));
   const warnings = [...ofLimits, ...ofSpec];
   return json({ Warnings: warnings.length > 0 ? warnings : null });
 }

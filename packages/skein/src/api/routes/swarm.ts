@@ -22,7 +22,7 @@ const initBody = goStruct({
   AdvertiseAddr: goString,
   DataPathAddr: goString,
   DataPathPort: goUint32,
-  /** Skein's own: `vxlan` (or nothing) or `wireguard`. */
+  /** Skein's own: `vxlan` or `wireguard`. Without it, the address decides. */
   DataPath: goString,
   ForceNewCluster: goBool,
   Spec: z.unknown().optional(),
@@ -139,7 +139,7 @@ async function initialise(engine: Engine, call: Call): Promise<Reply<string>> {
     advertiseAddress: body.AdvertiseAddr,
     dataPathAddress: body.DataPathAddr,
     dataPathPort: body.DataPathPort,
-    usesWireguard: usesWireguard(body.DataPath),
+    usesWireguard: body.DataPath === '' ? undefined : usesWireguard(body.DataPath),
     forceNewCluster: body.ForceNewCluster,
     availability: availabilityOf(body.Availability),
     defaultAddressPool: body.DefaultAddrPool,
@@ -184,10 +184,9 @@ async function applyLock(engine: Engine, call: Call): Promise<void> {
   await engine.swarm.managerGroup()?.lockApplied(call.signal);
 }
 
-/** '' means vxlan. @throws SkeinError InvalidArgument `invalid DataPath: "x"`. */
+/** @throws SkeinError InvalidArgument `invalid DataPath: "x"`. */
 function usesWireguard(word: string): boolean {
-  if (word !== '' && word !== 'vxlan' && word !== 'wireguard')
-    throw invalid(`invalid DataPath: "${word}": use vxlan or wireguard`);
+  if (word !== 'vxlan' && word !== 'wireguard') throw invalid(`invalid DataPath: "${word}": use vxlan or wireguard`);
   return word === 'wireguard';
 }
 

@@ -55,6 +55,7 @@ export class FakeControl {
         return cluster;
       },
       changeNetwork: () => '',
+      encryptNetworks: async () => {},
       dataPathChange: () => ({ change: undefined, awaited: [] }),
       unlockKey: () => '',
       orderedImages: () => [],

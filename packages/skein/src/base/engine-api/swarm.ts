@@ -51,7 +51,7 @@ export type SwarmSpec = Annotations &
     EncryptionConfig: { AutoLockManagers: boolean };
   }>;
 
-/** `DataPath` is Skein's own. */
+/** `DataPath` is Skein's own. Answers lack it if the swarm has VXLAN without having asked for it. */
 type SwarmNetworking = Sparse<{
   DefaultAddrPool: string[];
   SubnetSize: number;

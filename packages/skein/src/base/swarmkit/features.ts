@@ -41,6 +41,8 @@ const builtIn = [
   defaultProxyImage.tag,
   // The node checks the owner of a limited task's volumes, and publishes no host name of it on a shared network.
   'grant-limits',
+  // The networks of the routing mesh and of the proxy can become encrypted while containers run.
+  'late-encryption',
 ] as const;
 
 /** Only nodes of 0.5.0 ask for these. */

@@ -28,7 +28,12 @@ const place: GossipPlace = {
   addresses: { bind: '0.0.0.0', advertise: '192.0.2.2', dataPath: '192.0.2.2' },
   dataPathPort: 4789,
   usesTunnel: false,
-  ends: { vtep: '192.0.2.2', dataPathPort: 4790, spare: { vtep: '192.0.2.2', dataPathPort: 4789, vteps: {} } },
+  ends: {
+    vtep: '192.0.2.2',
+    dataPathPort: 4790,
+    spare: { vtep: '192.0.2.2', dataPathPort: 4789, vteps: {} },
+    esp: { mesh: 'sends' },
+  },
   keys: [{ subsystem: 'networking:gossip', key: Buffer.from([0, 255, 7]), lamportTime: 2n ** 63n + 1n }],
   managers: ['192.0.2.1'],
   meta: '',

@@ -6,6 +6,7 @@ import { errorText, type Logger } from '../../base/index.ts';
 import { json, readStored, writeCache } from '../../base/state/index.ts';
 import { SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { GossipPlace, PlaceStore } from '../../net/cluster/index.ts';
+import { espShape } from '../../net/overlay/state.ts';
 import { keeperFiles } from './files.ts';
 
 const key = z.object({
@@ -19,7 +20,7 @@ const shape = z.object({
   addresses: z.object({ bind: z.string(), advertise: z.string(), dataPath: z.string() }),
   dataPathPort: z.number(),
   usesTunnel: z.boolean(),
-  ends: end.extend({ spare: end.extend({ vteps: z.record(z.string(), z.string()) }).optional() }),
+  ends: end.extend({ spare: end.extend({ vteps: z.record(z.string(), z.string()) }).optional(), esp: espShape }),
   keys: z.array(key),
   managers: z.array(z.string()),
   meta: z.string(),

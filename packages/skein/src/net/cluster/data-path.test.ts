@@ -70,3 +70,20 @@ test('WireGuard shares its port while VXLAN has it, too', () => {
     /do not know this node's WireGuard key/,
   );
 });
+
+test('a running network accepts ESP before any node sends it, and drops plaintext only after all do', () => {
+  const stageIn = (phase: Phase) => {
+    const dataPath = { ...plain, sharedNetworks: { mesh: phase === Phase.COMMIT, proxy: false } };
+    const dataPathChange = { from: plain, to: plain, phase, encrypts: ['mesh'] };
+    const { ends } = new DataPathPlan(
+      'n1',
+      addresses,
+      create(SessionMessageSchema, { dataPath, dataPathChange }),
+      4789,
+    );
+    assert.deepEqual([ends.spare, ends.esp?.proxy], [undefined, 'off']);
+    return ends.esp?.mesh;
+  };
+  const phases = [Phase.PROVE, Phase.ACCEPT, Phase.SEND, Phase.COMMIT, Phase.UNDO];
+  assert.deepEqual(phases.map(stageIn), ['off', 'accepts', 'sends', 'only', 'off']);
+});

@@ -8,7 +8,7 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { plainAddress } from '../links/index.ts';
-import type { TunnelEnd, TunnelEnds, WireguardSpec } from '../overlay/types.ts';
+import type { EspStage, TunnelEnd, TunnelEnds, WireguardSpec } from '../overlay/types.ts';
 import type { ClusterAddresses } from './gossip.ts';
 
 /** As the manager sends them. */
@@ -36,6 +36,8 @@ export interface Paths {
 /** Neighbouring phases work together, so nodes may enter each at different times. */
 export function pathsOf(steady: Path, change: DataPathChange | undefined): Paths {
   const { from = steady, to = steady } = change ?? {};
+  // Encryption alone changes no socket.
+  if (change?.encrypts.length && change.phase !== Phase.PROVE) return { sending: steady, gossip: steady };
   switch (change?.phase) {
     case Phase.PROVE:
       return { sending: from, gossip: from, candidate: to };
@@ -48,6 +50,17 @@ export function pathsOf(steady: Path, change: DataPathChange | undefined): Paths
     default:
       return { sending: steady, gossip: steady };
   }
+}
+
+/** From COMMIT on, the manager lists the networks of a change as encrypted. */
+function espStages({ dataPath, dataPathChange: change }: DataPathSettings): Record<string, EspStage> {
+  const stageOf = (id: string, isEncrypted: boolean): EspStage => {
+    if (isEncrypted) return 'only';
+    if (!change?.encrypts.includes(id)) return 'off';
+    if (change.phase === Phase.ACCEPT) return 'accepts';
+    return change.phase === Phase.SEND ? 'sends' : 'off';
+  };
+  return Object.fromEntries(Object.entries(dataPath?.sharedNetworks ?? {}).map(([id, is]) => [id, stageOf(id, is)]));
 }
 
 /** This host on the swarm's paths. */
@@ -116,10 +129,12 @@ export class DataPathPlan {
 
   get ends(): TunnelEnds {
     const { sending, spare } = this.paths;
-    if (spare === undefined) return this.endOn(sending);
+    const esp = espStages(this.settings);
+    const own = { ...this.endOn(sending), ...(Object.keys(esp).length > 0 && { esp }) };
+    if (spare === undefined) return own;
     const pairs = (this.change?.ends ?? []).map((end) => [this.vtepOf(end, spare), this.vtepOf(end, sending)]);
     const vteps = Object.fromEntries(pairs.filter((pair) => !pair.includes('')));
-    return { ...this.endOn(sending), spare: { ...this.endOn(spare), vteps } };
+    return { ...own, spare: { ...this.endOn(spare), vteps } };
   }
 
   /** @returns '' for a node that was removed from WireGuard. */

@@ -26,10 +26,10 @@ import { RecentCheck } from './recent-check.ts';
 import type { StoredEndpoint, StoredNetwork } from './state.ts';
 import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
 import type { EndpointState, OverlayNetwork, TunnelEnd, TunnelEnds } from './types.ts';
-import { endsOf, plainEnds, usesEsp } from './vxlan/ends.ts';
+import { asSent, endsOf, espStage, plainEnds, usesEsp } from './vxlan/ends.ts';
 import { ForwardingTables } from './vxlan/forwarding-tables.ts';
 import { ensureOverlayNamespace, removeTunnels } from './vxlan/overlay-namespace.ts';
-import { hasAddress, overlayMtu, withSpareMtu } from './vxlan/underlay.ts';
+import { hasAddress, type OverlayMtu, overlayMtu, withSpareMtu } from './vxlan/underlay.ts';
 
 /** An endpoint of this host. */
 export interface LocalEndpoint {
@@ -57,6 +57,7 @@ export class LocalOverlay {
   readonly #host: OverlayHost;
   readonly #links: NetworkLinks;
   readonly #namespaceName: string;
+  /** `#tunnel` may override its encryption. */
   #network: OverlayNetwork;
   #tunnel: TunnelEnds;
   /** 0 = not known yet. */
@@ -71,12 +72,12 @@ export class LocalOverlay {
     this.#host = host;
     this.#network = stored.network;
     this.created = new Date(stored.created);
-    this.#tunnel = endsOf(stored);
+    this.#tunnel = endsOf(stored.network, stored);
     this.#loadBalancer = stored.loadBalancer;
     this.#namespaceName = networkNamespaceName(stored.network.id);
     this.#links = new NetworkLinks(host, stored.network, () => this.#restore());
     this.tables = new ForwardingTables(host, adopted, this.#tunnel, () => ({
-      network: this.#network,
+      network: this.network,
       tunnel: this.#tunnel,
       mtu: this.#mtu,
       endpoints: [...this.endpoints.values()].map(({ endpoint }) => endpoint),
@@ -95,11 +96,11 @@ export class LocalOverlay {
 
   /** Creates a network that is not on this host yet. @throws SkeinError FailedPrecondition if it cannot be encrypted. */
   static async build(host: OverlayHost, network: OverlayNetwork, tunnel: TunnelEnds): Promise<LocalOverlay> {
-    if (usesEsp(network, tunnel)) {
+    if (usesEsp(asSent(network, tunnel), tunnel)) {
       host.encryption.requireKernel(network, familyOf(tunnel.vtep));
       host.encryption.requireKeys(network);
     }
-    const stored = { network, created: new Date().toISOString(), ...endsOf(tunnel), loadBalancer: undefined };
+    const stored = { network, created: new Date().toISOString(), ...endsOf(network, tunnel), loadBalancer: undefined };
     const overlay = new LocalOverlay(host, stored, false);
     try {
       await overlay.ensure(tunnel);
@@ -125,19 +126,19 @@ export class LocalOverlay {
   }
 
   get network(): OverlayNetwork {
-    return this.#network;
+    return asSent(this.#network, this.#tunnel);
   }
 
   /** Adds subnets that the manager has given the network. `attach` then adds the endpoints' routes to them. */
   async grow(grown: OverlayNetwork): Promise<void> {
     if (!hasGrown(this.#network, grown)) return;
-    const network = { ...grown, mtu: this.#network.mtu };
-    await this.#make(network);
+    const network = { ...grown, mtu: this.#network.mtu, encrypted: this.#network.encrypted };
+    await this.#make(asSent(network, this.#tunnel));
     this.#store(network);
     this.#network = network;
     this.tables.rebuild();
     for (const [id, local] of this.endpoints)
-      this.endpoints.set(id, { ...local, endpoint: { ...local.endpoint, network } });
+      this.endpoints.set(id, { ...local, endpoint: { ...local.endpoint, network: this.network } });
     if (this.#loadBalancer !== undefined) this.#ensureLoadBalancer(this.#loadBalancer);
   }
 
@@ -155,7 +156,7 @@ export class LocalOverlay {
   }
 
   hasEnds(ends: TunnelEnds): boolean {
-    return isDeepStrictEqual(this.#tunnel, endsOf(ends));
+    return isDeepStrictEqual(this.#tunnel, endsOf(this.#network, ends));
   }
 
   get ends(): TunnelEnds {
@@ -165,16 +166,21 @@ export class LocalOverlay {
   /** Makes namespace, bridges and tunnels, or repairs them. With another MTU, the endpoints need another `attach`. */
   async ensure(ends: TunnelEnds): Promise<void> {
     const [mtuBefore, isMoving] = [this.#mtu, !this.hasEnds(ends)];
-    const mtuAt = (end: TunnelEnd) => overlayMtu(this.#host.underlay.namespaceOf(end), this.network, end);
-    const mtu = ends.spare ? withSpareMtu(mtuAt(ends), mtuAt(ends.spare)) : mtuAt(ends);
-    ({ link: this.#mtu, route: this.#routeMtu } = mtu);
-    if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(ends.vtep);
+    const network = asSent(this.#network, ends);
+    // The fast path cannot encrypt. It stops before the record says so, because the next daemon would not stop it.
+    if (network.encrypted && !this.network.encrypted) this.tables.leaveFastPath();
+    ({ link: this.#mtu, route: this.#routeMtu } = this.#mtuOf(network, ends));
+    this.#largestSegment = usesLargeSegments(network)
+      ? this.#host.fastPath.largestSegment(ends.vtep)
+      : defaultLargestSegment;
     // The first call completes a move during which an earlier daemon died.
     const restoreRows = isMoving || mtuBefore === 0 ? this.tables.saveUnknownRows() : undefined;
+    // The last stage becomes part of the network's record, where the last release finds it, too.
+    const recorded = espStage(this.#network, ends) === 'only' ? network : this.#network;
     // In this order: if the disk is full, the next call has to see that the tables have yet to move.
-    this.#store(this.network, ends);
-    this.#tunnel = endsOf(ends);
-    const hasNewTunnel = await this.#make(this.network).finally(() => isMoving && this.tables.moveTo(this.#tunnel));
+    this.#store(recorded, ends);
+    [this.#network, this.#tunnel] = [recorded, endsOf(recorded, ends)];
+    const hasNewTunnel = await this.#make(network).finally(() => isMoving && this.tables.moveTo(this.#tunnel));
     if (hasNewTunnel) restoreRows?.();
     if (isMoving) this.tables.flush();
     else if (hasNewTunnel || mtuBefore !== this.#mtu) this.tables.rebuild();
@@ -261,6 +267,13 @@ export class LocalOverlay {
     this.tables.flush();
   }
 
+  #mtuOf(network: OverlayNetwork, ends: TunnelEnds): OverlayMtu {
+    const mtuAt = (end: TunnelEnd, encrypted = network.encrypted) =>
+      overlayMtu(this.#host.underlay.namespaceOf(end), { ...network, encrypted }, end);
+    if (ends.spare) return withSpareMtu(mtuAt(ends), mtuAt(ends.spare));
+    return espStage(this.#network, ends) === 'sends' ? withSpareMtu(mtuAt(ends), mtuAt(ends, false)) : mtuAt(ends);
+  }
+
   #guardedEndpoints(): GuardedEndpoint[] {
     const containers = [...this.endpoints.values()].flatMap(({ endpoint, member, networkNamespace }) => {
       const portName = this.#ports.get(endpoint.id);
@@ -273,7 +286,7 @@ export class LocalOverlay {
   async #make(network: OverlayNetwork): Promise<boolean> {
     const { encryption, underlay, namespaces } = this.#host;
     const ends = this.#tunnel;
-    const isProtected = network.encrypted && plainEnds(ends).length > 0;
+    const isProtected = espStage(network, ends) !== 'off' && plainEnds(ends).length > 0;
     if (isProtected) encryption.protect(network, ends);
     using overlay = namespaces.ensure(this.#namespaceName);
     const planned = (end: TunnelEnd) => {
@@ -309,11 +322,11 @@ export class LocalOverlay {
     if (!this.#isClosed) this.#store();
   }
 
-  #store(network = this.network, ends = this.#tunnel): void {
+  #store(network = this.#network, ends = this.#tunnel): void {
     this.#host.state.networks.put(network.id, {
       network,
       created: this.created.toISOString(),
-      ...endsOf(ends),
+      ...endsOf(network, ends),
       loadBalancer: this.#loadBalancer,
     });
   }

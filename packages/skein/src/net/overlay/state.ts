@@ -54,6 +54,8 @@ export interface StoredKeyUse {
   readonly since: string;
 }
 
+export const espShape = z.record(z.string(), z.enum(['off', 'accepts', 'sends', 'only'])).optional();
+
 /** The fields that every version of these files has. */
 const endpointShape = z.looseObject({ id: z.string(), address: z.string(), mac: z.string(), portName: z.string() });
 const networkShape = z.looseObject({
@@ -79,6 +81,7 @@ const shapes = {
     spare: z
       .looseObject({ vtep: z.string(), dataPathPort: z.number(), vteps: z.record(z.string(), z.string()) })
       .optional(),
+    esp: espShape,
     loadBalancer: endpointShape.optional(),
   }),
   keyUse: z.looseObject({ lamportTime: z.string(), since: z.string() }),

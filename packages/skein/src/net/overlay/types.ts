@@ -231,7 +231,12 @@ export interface TunnelEnd {
 export interface TunnelEnds extends TunnelEnd {
   /** While the swarm changes its data path: the other end, which only receives. */
   readonly spare?: SpareEnd | undefined;
+  /** By network ID. It overrides `OverlayNetwork.encrypted`, which may come from a task's older copy. */
+  readonly esp?: Readonly<Record<string, EspStage>> | undefined;
 }
+
+/** A running network becomes encrypted in this order. Neighbouring stages work together. */
+export type EspStage = 'off' | 'accepts' | 'sends' | 'only';
 
 export interface SpareEnd extends TunnelEnd {
   /** Each node's VTEP on the spare's path → its VTEP on the path that sends. */

@@ -23,6 +23,12 @@ export type ClusterFacts = {
     readonly other: string;
     readonly why: 'newer' | 'beside';
   }[];
+  /** Networks of the mesh or the proxy that carry plaintext of services with an encrypted network. */
+  readonly exposed?: readonly {
+    readonly network: string;
+    readonly services: readonly string[];
+    readonly reasons: readonly string[];
+  }[];
   /** Running slots that write to the same data, although no file or label allows that. */
   readonly undeclaredWriters?: readonly {
     readonly service: string;

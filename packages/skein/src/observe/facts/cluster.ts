@@ -16,7 +16,7 @@ import {
 } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
 import { bySearchOrder, type NetworkRank } from '../../net/sandbox/index.ts';
-import { namesOfService, undeclaredWriters } from '../../swarm/manager/index.ts';
+import { exposedServices, namesOfService, undeclaredWriters } from '../../swarm/manager/index.ts';
 import { webhookOf } from '../../swarm/manager/timeline/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
@@ -72,6 +72,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       leftVolumes: leftVolumes(tx),
       doubtfulVolumes: doubtfulVolumes(tx),
       undeclaredWriters: undeclaredWriters(tx),
+      exposed: exposedServices(tx),
       nodes: nodes.map(nodeFacts),
       services: services.map(({ id, spec, endpoint }) => ({
         id,

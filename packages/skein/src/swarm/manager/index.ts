@@ -9,6 +9,7 @@ export { addressCount, defaultAddressPools, isIngressPort, isPredefined } from '
 export { checkedAuthority } from './ca/index.ts';
 export { healthDurations, isNoOptions } from './comparable-spec.ts';
 export { grantsOfStack } from './control/grants.ts';
+export { exposedServices, PlaintextNetworks } from './data-path/index.ts';
 export { isNotPromoted, joinMetadata, managerPlugins, notPromoted } from './group/index.ts';
 export { findProxy, type HttpProxies, httpsStatus, readSite, routesOf, thumbprintOf } from './https/index.ts';
 export type { LocalRoute } from './loops.ts';

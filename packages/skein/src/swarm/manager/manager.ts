@@ -52,6 +52,7 @@ export interface NewClusterOptions {
   readonly hostNetwork?: NetworkAllocationOptions['firstHost'];
   /** This node's end of the tunnels, if WireGuard carries the traffic between nodes. */
   readonly tunnel?: WireguardOffer | undefined;
+  readonly hasChosenVxlan?: boolean;
   readonly spec: ClusterSpec | undefined;
 }
 

@@ -61,6 +61,7 @@ export interface NewCluster {
   readonly dataPathPort: number;
   /** The first manager's end of the tunnels, if WireGuard carries the traffic between nodes. */
   readonly tunnel?: WireguardOffer | undefined;
+  readonly hasChosenVxlan?: boolean;
   /** Settings from `swarm init`. Missing parts get their defaults. */
   readonly spec: ClusterSpec | undefined;
   /** The first manager. */
@@ -90,6 +91,7 @@ export function createClusterObjects(store: Store, options: NewCluster): Cluster
       subnetSize: options.subnetSize,
       vxlanUdpPort: options.dataPathPort,
       wireguard: options.tunnel !== undefined,
+      hasChosenVxlan: options.hasChosenVxlan ?? false,
       waitsForVolumes: true,
       answersForTasks: true,
       defaultsRelease: upgradedTo,

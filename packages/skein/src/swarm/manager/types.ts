@@ -34,6 +34,7 @@ import type {
 } from '../../base/swarmkit/gen/specs_pb.js';
 import type { IPAMConfig } from '../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../store/types.ts';
+import type { PlaintextNetworks } from './data-path/shared-networks.ts';
 import type { Recorder } from './timeline/index.ts';
 
 /** How the manager's host sees the hosts of other nodes. */
@@ -68,6 +69,8 @@ export interface Control {
    * @throws SkeinError InvalidArgument, FailedPrecondition. Then nothing has changed.
    */
   changeNetwork(request: { wireguard?: boolean; port?: number; addressPools: readonly string[] }): string;
+  /** Encrypts the networks that kept a service from being stored. @throws SkeinError FailedPrecondition if that is impossible. */
+  encryptNetworks(refusal: PlaintextNetworks, signal: AbortSignal): Promise<void>;
   /** @returns the last change, and a line about each node that it waits for. @throws NotLeader while it is under way. */
   dataPathChange(): { change: DataPathChange | undefined; awaited: string[] };
 

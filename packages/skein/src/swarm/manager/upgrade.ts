@@ -31,7 +31,10 @@ export function upgradeSwarm(store: Store, logger: Logger, hostBeganWithWait: bo
   const waiting = store.update((tx) => {
     const waitsForVolumes = cluster.waitsForVolumes || !hasChosenFollow(tx, cluster, hostBeganWithWait);
     const concerned = tx.list('service').filter((service) => followsVolumesDefault(tx, service));
-    tx.update('cluster', { ...cluster, waitsForVolumes, defaultsRelease: upgradedTo });
+    // 0.5.0 recorded no choice of the data path, but only a user leaves WireGuard.
+    const hasChosenVxlan =
+      cluster.hasChosenVxlan || (!cluster.wireguard && cluster.dataPathChange?.from?.wireguard === true);
+    tx.update('cluster', { ...cluster, waitsForVolumes, hasChosenVxlan, defaultsRelease: upgradedTo });
     return waitsForVolumes === cluster.waitsForVolumes ? [] : concerned.map(serviceName);
   });
   logger.info({ waiting }, "the swarm has today's defaults; these services now wait for the node of their data");

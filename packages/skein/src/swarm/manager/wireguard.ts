@@ -37,7 +37,7 @@ export function wireguardOffer(metadata: Headers): WireguardOffer {
   if (publicKey.length !== keyBytes)
     throw new SkeinError(
       'FailedPrecondition',
-      'the data path of this swarm is WireGuard, which dockerd does not support: install Skein on this node, and join again',
+      'the data path of this swarm is WireGuard, which dockerd does not support: install Skein on this node, or run "skein swarm update --data-path vxlan" on a manager, and join again',
     );
   if (address === '' || isReachable(address)) return { publicKey, address };
   throw invalid(`WireGuard cannot use the data path address "${address}": choose another one with --data-path-addr`);

@@ -58,13 +58,14 @@ export async function newCluster(
   tunnel: WireguardOffer | undefined,
 ): Promise<{ identity: NodeIdentity; beginning: ManagerBeginning }> {
   const { availability, defaultAddressPool, subnetSize, dataPathPort, spec } = request;
+  const hasChosenVxlan = request.usesWireguard === false;
   const authority = await firstAuthority(spec);
   const clusterId = newObjectId();
   const subject = { nodeId: newObjectId(), organization: clusterId, role: managerRole } as const;
   const expiry = spec?.caConfig?.nodeCertExpiry;
   const seconds = expiry ? Number(expiry.seconds) : defaultNodeCertificateSeconds;
   const identity = await NodeIdentity.issue(context, authority, subject, seconds);
-  const cluster = { clusterId, authority, defaultAddressPool, subnetSize, dataPathPort, tunnel, spec };
+  const cluster = { clusterId, authority, defaultAddressPool, subnetSize, dataPathPort, tunnel, hasChosenVxlan, spec };
   return {
     identity,
     beginning: { kind: 'new', cluster: { ...cluster, availability: availabilityOf(availability) } },

@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { SkeinError } from '../../base/index.ts';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { openNode, request, stopUntilExpired } from './testing.ts';
+import type { SwarmNode } from './types.ts';
 
 test('init fails if the manager cannot reach itself, and can be repeated', async (t) => {
   const { node, executor, stateDirectory } = await openNode(t);
@@ -37,6 +39,28 @@ test('a manager behind NAT, which cannot reach its advertised address, still adv
   const itself = node.control().store.view((transaction) => transaction.get('node', nodeId));
   assert.equal(itself?.status?.addr, '192.0.2.7');
   assert.equal(itself?.managerStatus?.addr, advertiseAddress);
+});
+
+test('a public address gets WireGuard, and plaintext only on request', async (t) => {
+  const open = {
+    ...request,
+    listenAddress: '127.0.0.1:23776',
+    advertiseAddress: '203.0.113.7',
+    usesWireguard: undefined,
+  };
+  const pathOf = async (node: SwarmNode, change: object) => {
+    await node.init({ ...open, ...change });
+    const { wireguard, hasChosenVxlan } = node.control().cluster();
+    await node.leave(true);
+    return { wireguard, hasChosenVxlan };
+  };
+  assert.deepEqual(await pathOf((await openNode(t)).node, {}), { wireguard: true, hasChosenVxlan: false });
+
+  const lacking = new SkeinError('FailedPrecondition', 'no module');
+  const { node } = await openNode(t, { requireWireguard: () => Promise.reject(lacking) });
+  await assert.rejects(node.init(open), /no module.* 203\.0\.113\.7 is public.*skein swarm init --data-path vxlan/);
+  assert.deepEqual(await pathOf(node, { usesWireguard: false }), { wireguard: false, hasChosenVxlan: true });
+  assert.deepEqual(await pathOf(node, { dataPathAddress: '10.0.0.7' }), { wireguard: false, hasChosenVxlan: false });
 });
 
 test('--force-new-cluster does not change to WireGuard', async (t) => {

@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff, errorText, invalid, paces, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
+import { isPrivate } from '../../base/network/private.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
 import { isNotPromoted, type WireguardOffer } from '../manager/index.ts';
@@ -45,6 +46,9 @@ import {
 import type { AddressChange, InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
 import { ensureWireguardKey, readWireguardKey } from './wireguard-key.ts';
 
+const initWithVxlan = 'To send plaintext between nodes instead, run "skein swarm init --data-path vxlan"';
+const updateToVxlan =
+  'To send plaintext between nodes instead, run "skein swarm update --data-path vxlan" on a manager';
 const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */
 const majorityTimeoutMs = 5_000;
@@ -129,7 +133,11 @@ class Node implements SwarmNode {
       checkDataPathPort(request.dataPathPort);
       const place = { addresses, managers: [], choosesAddress: choosesAddress(request.advertiseAddress) };
       return this.#becomeMember(place, async () => {
-        const tunnel = request.usesWireguard ? await this.#offerWireguard(addresses, request.dataPathPort) : undefined;
+        const { usesWireguard = !isPrivate(addresses.dataPath) } = request;
+        const wayOut = request.usesWireguard
+          ? initWithVxlan
+          : `The address ${addresses.dataPath} is public. ${initWithVxlan}`;
+        const tunnel = usesWireguard ? await this.#offerWireguard(addresses, request.dataPathPort, wayOut) : undefined;
         return newCluster(this.#identityContext(), request, tunnel);
       });
     });
@@ -142,9 +150,9 @@ class Node implements SwarmNode {
   async #forceNewCluster(current: MembershipState, request: InitRequest): Promise<string> {
     if (this.#phase.kind === 'locked') throw swarmLocked();
     if (current.role === 'worker') throw notManagerWorker();
-    if (request.usesWireguard && !readWireguardKey(this.#context.stateDirectory))
+    if (request.usesWireguard === !readWireguardKey(this.#context.stateDirectory))
       throw invalid(
-        '--force-new-cluster keeps the data path: change it afterwards with "skein swarm update --data-path wireguard"',
+        `--force-new-cluster keeps the data path: change it afterwards with "skein swarm update --data-path ${request.usesWireguard ? 'wireguard' : 'vxlan'}"`,
       );
     const state: MembershipState = {
       role: 'manager',
@@ -201,7 +209,7 @@ class Node implements SwarmNode {
       const addresses = resolveAddresses({ ...request, advertiseAddress: await advertisedTo(managers, request) });
       const place = { addresses, managers, choosesAddress: choosesAddress(request.advertiseAddress) };
       await this.#becomeMember(place, async () => {
-        const offerWireguard = (port: number) => this.#offerWireguard(addresses, port);
+        const offerWireguard = (port: number) => this.#offerWireguard(addresses, port, updateToVxlan);
         const identity = await enrol(this.#identityContext(), request, managers, offerWireguard, this.#closing.signal);
         return { identity, beginning: { kind: 'join' } };
       });
@@ -209,8 +217,10 @@ class Node implements SwarmNode {
   }
 
   /** @throws SkeinError FailedPrecondition if this host cannot have WireGuard at this UDP port. */
-  async #offerWireguard(addresses: NodeAddresses, port: number): Promise<WireguardOffer> {
-    await this.#context.requireWireguard(port);
+  async #offerWireguard(addresses: NodeAddresses, port: number, wayOut: string): Promise<WireguardOffer> {
+    await this.#context.requireWireguard(port).catch((cause: unknown) => {
+      throw cause instanceof SkeinError ? new SkeinError(cause.code, `${cause.message}. ${wayOut}`, { cause }) : cause;
+    });
     const { publicKey } = ensureWireguardKey(this.#context.stateDirectory);
     return { publicKey, address: dataPathHost(addresses) };
   }

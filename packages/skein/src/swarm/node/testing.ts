@@ -34,7 +34,8 @@ export async function openNode(
   {
     stateDirectory = mkdtempSync(join(tmpdir(), 'skein-node-')),
     leave = async () => {},
-  }: { stateDirectory?: string; leave?: () => Promise<void> } = {},
+    requireWireguard = async () => {},
+  }: { stateDirectory?: string; leave?: () => Promise<void>; requireWireguard?: () => Promise<void> } = {},
 ): Promise<{ node: SwarmNode; executor: FakeExecutor; stateDirectory: string }> {
   const executor = new FakeExecutor();
   executor.description.engine = create(EngineDescriptionSchema, { plugins: managerPlugins() });
@@ -48,7 +49,7 @@ export async function openNode(
       [Symbol.asyncDispose]: async () => {},
     }),
     localRoutes: () => [],
-    requireWireguard: async () => {},
+    requireWireguard,
   });
   t.after(async () => {
     await node[Symbol.asyncDispose]();

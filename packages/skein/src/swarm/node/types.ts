@@ -20,8 +20,8 @@ export interface InitRequest {
   readonly dataPathAddress: string;
   /** 0 means 4789. */
   readonly dataPathPort: number;
-  /** WireGuard carries the traffic between nodes. */
-  readonly usesWireguard: boolean;
+  /** Whether WireGuard carries the traffic between nodes. By default, it does on a public address. */
+  readonly usesWireguard: boolean | undefined;
   readonly forceNewCluster: boolean;
   readonly availability: Availability;
   /** CIDRs; empty means 10.0.0.0/8. */

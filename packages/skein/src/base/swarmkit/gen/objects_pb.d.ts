@@ -922,6 +922,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
    * @generated from field: docker.swarmkit.v1.DataPathChange data_path_change = 1021;
    */
   dataPathChange?: DataPathChange | undefined;
+
+  /**
+   * Skein's own: the user has asked for VXLAN, so `cluster upgrade` leaves it.
+   *
+   * @generated from field: bool has_chosen_vxlan = 1030;
+   */
+  hasChosenVxlan: boolean;
 };
 
 /**
@@ -1282,6 +1289,13 @@ export declare type DataPath = Message<"docker.swarmkit.v1.DataPath"> & {
    * @generated from field: uint32 mtu = 3;
    */
   mtu: number;
+
+  /**
+   * Only in Session messages: whether the networks of the mesh and the proxy are encrypted, by ID. Tasks have older copies.
+   *
+   * @generated from field: map<string, bool> shared_networks = 1030;
+   */
+  sharedNetworks: { [key: string]: boolean };
 };
 
 /**
@@ -1341,6 +1355,13 @@ export declare type DataPathChange = Message<"docker.swarmkit.v1.DataPathChange"
    * @generated from field: string error = 8;
    */
   error: string;
+
+  /**
+   * The path stays, and the networks with these IDs become encrypted.
+   *
+   * @generated from field: repeated string encrypts = 1030;
+   */
+  encrypts: string[];
 };
 
 /**

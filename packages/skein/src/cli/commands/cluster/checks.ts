@@ -2,7 +2,6 @@
 import { humanSize } from '../../output/index.ts';
 import { program } from '../../program.ts';
 import { compareVersions, type Package } from './deb.ts';
-import type { DataPath } from './network.ts';
 import type { Facts } from './survey.ts';
 
 export interface Checked {
@@ -51,14 +50,11 @@ export function packageObstacles({ server, facts }: Checked, deb: Pick<Package, 
 }
 
 /** For a host that is to join a swarm. */
-export function newcomerObstacles({ server, facts }: Checked, dataPath: DataPath): string[] {
+export function newcomerObstacles({ server, facts }: Checked): string[] {
   const missing = facts.lacks.filter((name) => name !== 'wireguard');
   return said(server.name, [
     isOlder(kernelOf(facts), oldestKernel) && `has Linux ${facts.kernel}: install ${oldestKernel} or later`,
     missing.length > 0 && `has a kernel without ${missing.join(', ')}: use the distribution's kernel, and no container`,
-    dataPath === 'wireguard' &&
-      facts.lacks.includes('wireguard') &&
-      "has a kernel without WireGuard: use the distribution's kernel",
     facts.docker === 'swarm' &&
       `is in a swarm of Docker: take that over with "${program} migrate", or run "docker swarm leave" there`,
     !facts.swarm &&
@@ -66,6 +62,17 @@ export function newcomerObstacles({ server, facts }: Checked, dataPath: DataPath
       'has the files of a swarm, but its daemon does not answer: see "systemctl status skein" there',
   ]);
 }
+
+export const hasWireguard = ({ facts }: Checked): boolean => !facts.lacks.includes('wireguard');
+
+/** @param wayOut how the user chooses VXLAN. */
+export const wireguardObstacles = (hosts: readonly Checked[], wayOut = 'give --data-path vxlan'): string[] =>
+  hosts
+    .filter((host) => !hasWireguard(host))
+    .map(
+      ({ server }) =>
+        `${server.name} has a kernel without WireGuard or IPv6: use the distribution's kernel, or ${wayOut} to send plaintext between the hosts`,
+    );
 
 /** @param taken the host names of the swarm's other nodes. */
 export function nameObstacles(hosts: readonly Checked[], taken: readonly string[]): string[] {

@@ -3,11 +3,20 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ClusterVolume, SwarmNode } from '../../../base/engine-api/index.ts';
 import { allAddresses, checkInterface, chosenAddresses, interfaceObstacles } from './addresses.ts';
-import { clockObstacles, nameObstacles, newcomerObstacles, notesOn, packageObstacles, unsupported } from './checks.ts';
+import {
+  clockObstacles,
+  nameObstacles,
+  newcomerObstacles,
+  notesOn,
+  packageObstacles,
+  unsupported,
+  wireguardObstacles,
+} from './checks.ts';
 import { chooseNetwork, type DataPath, type Peer, type Probe, probesBetween } from './network.ts';
 import { planRemoval, type Removal } from './remove.ts';
 import { candidatesAmong, founderAmong, problemOf, promotions, upgradeOrder } from './roles.ts';
 import { type Facts, parseFacts } from './survey.ts';
+import { nextPath } from './upgrade-path.ts';
 
 const output = `Welcome to a server
 hostname=web-1
@@ -64,17 +73,16 @@ describe('hosts', () => {
   });
 
   test('each unfit host has an obstacle that names its value', () => {
-    const obstacles = (facts: Partial<Facts>, dataPath: DataPath = 'vxlan'): string => {
+    const obstacles = (facts: Partial<Facts>): string => {
       const checked = host('a', facts);
       const deb = { version: '0.3.0~dev+2', glibc: '2.35' };
-      return [
-        ...unsupported(checked),
-        ...packageObstacles(checked, deb),
-        ...newcomerObstacles(checked, dataPath),
-      ].join();
+      return [...unsupported(checked), ...packageObstacles(checked, deb), ...newcomerObstacles(checked)].join();
     };
     assert.equal(obstacles({ lacks: ['wireguard'], docker: 'installed', installed: '0.2.0+9' }), '');
-    assert.match(obstacles({ lacks: ['wireguard'] }, 'wireguard'), /^a has a kernel without WireGuard/);
+    assert.match(
+      wireguardObstacles([host('a', { lacks: ['wireguard'] }), host('b')]).join('\n'),
+      /^a has a kernel without WireGuard.*--data-path vxlan.*$/,
+    );
     assert.match(obstacles({ lacks: ['apt-get'] }), /^a runs Ubuntu 24.04.1 LTS without apt-get/);
     assert.match(obstacles({ lacks: ['vxlan'] }), /^a has a kernel without vxlan/);
     assert.match(obstacles({ architecture: 'armhf' }), /^a is armhf/);
@@ -114,7 +122,7 @@ describe('the network', () => {
     return [network.dataPath, ...network.addresses.values(), ...network.obstacles].join(' ');
   }
 
-  test('a private network that connects all hosts gets VXLAN', () => {
+  test('without WireGuard, a private network that connects all hosts gets VXLAN', () => {
     const chosen = choose(peersWith(open, anchor, inside), ({ address }) => !address.startsWith('10.19.'));
     assert.equal(chosen, 'vxlan 10.0.0.1 10.0.0.2 10.0.0.3');
   });
@@ -182,6 +190,17 @@ describe('the network', () => {
       choose(peersWith(inside).slice(0, 1), () => true),
       'vxlan 10.0.0.1',
     );
+  });
+
+  test('an upgrade changes to WireGuard on a public address, unless the user has chosen VXLAN', () => {
+    const after = (Addr: string, DataPath?: string, flag?: DataPath) => {
+      const nodes = [{ Status: { Addr: '10.0.0.1' } }, { Status: { Addr } }];
+      return nextPath({ swarm: DataPath ? { DataPath } : {}, nodes }, flag)?.dataPath;
+    };
+    for (const address of ['203.0.113.2', '100.64.0.2', '2001:db8::2']) assert.equal(after(address), 'wireguard');
+    for (const address of ['172.31.1.6', 'fd00::2', '127.0.0.1', '0.0.0.0']) assert.equal(after(address), undefined);
+    for (const path of ['vxlan', 'wireguard']) assert.equal(after('203.0.113.2', path), undefined);
+    assert.equal(after('203.0.113.2', undefined, 'vxlan'), 'vxlan');
   });
 
   test('a manager gets only connections to its own ports', () => {

@@ -1,9 +1,9 @@
 /** `skein cluster …`: installs, extends and upgrades a swarm from another machine, over ssh. */
-import { CommandError } from '../../../base/command-error.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { formatFlag } from '../flags.ts';
 import { checkName, roleFlags, roleOf } from '../role-flags.ts';
+import { checkDataPathFlag } from '../swarm/network.ts';
 import { checkInterface } from './addresses.ts';
 import { connectCluster } from './connect.ts';
 import { listGrants } from './grant-list.ts';
@@ -33,20 +33,17 @@ const create = command(
   'create [OPTIONS] ssh://HOST [ssh://HOST...]',
   'Install Skein on servers, and make them a swarm',
   `
-  --data-path string     What carries the traffic between nodes ("vxlan", "wireguard"; default: vxlan only in a private network)
+  --data-path string     What carries the traffic between nodes ("vxlan", "wireguard"; default: wireguard if all hosts have it)
   ${dryRunFlag}
   ${interfaceFlag}
   ${nameFlag}
   ${packageFlag}
   `,
   async (context, flags, urls) => {
-    const dataPath = (['vxlan', 'wireguard'] as const).find((name) => name === flags.text('data-path'));
-    if (flags.changed('data-path') && !dataPath)
-      throw new CommandError(`invalid --data-path "${flags.text('data-path')}": use vxlan or wireguard`);
     await createCluster(context, urls, {
       ...joinOptions(context, flags),
       name: flags.text('name'),
-      dataPath,
+      dataPath: checkDataPathFlag(flags),
       link: linkOf(flags),
     });
   },
@@ -82,11 +79,17 @@ const upgrade = command(
   'upgrade [OPTIONS]',
   'Back up the swarm, and upgrade Skein on one host after the other',
   `
+  --data-path string  What carries the traffic between nodes afterwards ("vxlan", "wireguard"; default: wireguard if a node has a public address, unless vxlan was chosen)
   ${dryRunFlag}
   ${packageFlag}
   --skip strings  Go on even if these checks of the doctor fail
   `,
-  (context, flags) => upgradeCluster(context, { ...joinOptions(context, flags), skip: flags.list('skip') }),
+  (context, flags) =>
+    upgradeCluster(context, {
+      ...joinOptions(context, flags),
+      dataPath: checkDataPathFlag(flags),
+      skip: flags.list('skip'),
+    }),
 );
 
 const reboot = command(

@@ -1,16 +1,24 @@
 /** Checks hosts that are to form a swarm or to join one, and decides on their addresses and roles. */
 import type { Swarm, SwarmNode } from '../../../base/engine-api/index.ts';
+import { isPrivate } from '../../../base/network/private.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { allAddresses, chosenAddresses, interfaceObstacles } from './addresses.ts';
-import { clockObstacles, nameObstacles, newcomerObstacles, notesOn, packageObstacles } from './checks.ts';
+import {
+  clockObstacles,
+  hasWireguard,
+  nameObstacles,
+  newcomerObstacles,
+  notesOn,
+  packageObstacles,
+  wireguardObstacles,
+} from './checks.ts';
 import type { Daemon } from './daemon.ts';
 import { compareVersions } from './deb.ts';
 import {
   chooseNetwork,
   type DataPath,
   defaultDataPort,
-  isPrivate,
   type Network,
   type Peer,
   portsOf,
@@ -76,6 +84,7 @@ export async function planJoin(context: Context, request: JoinRequest): Promise<
   const lacksManagers = candidates.length >= wantedManagers && managers.length < wantedManagers;
   const others = existing?.nodes.filter((node) => !hosts.some((host) => nodeOf(host, [node]))) ?? [];
   const isPublic = ![...network.addresses.values()].every(isPrivate);
+  const isFallback = !existing && !request.dataPath && network.dataPath === 'vxlan';
   const stepOf = (host: Surveyed): string => {
     const { server, facts } = host;
     const role = managers.includes(facts.hostname) ? 'manager' : 'worker';
@@ -96,12 +105,18 @@ export async function planJoin(context: Context, request: JoinRequest): Promise<
     ],
     notes: [
       ...notesOn(hosts),
+      ...(isFallback ? hosts.filter((host) => !hasWireguard(host)) : []).map(
+        ({ server }) => `${server.name} has a kernel without WireGuard or IPv6`,
+      ),
       ...(managers.length < wantedManagers ? ['the swarm needs three managers to survive the loss of one'] : []),
       ...(lacksManagers && hosts.length < wantedManagers ? [etcdObstacle(candidates)] : []),
     ],
     obstacles: [
       ...hosts.flatMap((host) => packageObstacles(host, packageFor(host, packages))),
-      ...newcomers.flatMap((host) => newcomerObstacles(host, network.dataPath)),
+      ...newcomers.flatMap(newcomerObstacles),
+      ...(network.dataPath === 'wireguard'
+        ? wireguardObstacles(newcomers, existing && `run "${program} swarm update --data-path vxlan"`)
+        : []),
       ...memberObstacles(request),
       ...nameObstacles(hosts, others.map(nameOf)),
       ...clockObstacles([...hosts, ...witnesses]),
@@ -127,7 +142,14 @@ function memberObstacles({ hosts, witnesses, existing, packages, dataPath }: Joi
   });
   const actual = existing && wishOf(existing).dataPath;
   const differs = actual && dataPath && actual !== dataPath;
-  return [...members, ...(differs ? [`the swarm exists already, and uses ${actual}: leave out --data-path`] : [])];
+  return [
+    ...members,
+    ...(differs
+      ? [
+          `the swarm exists already, and uses ${actual}: leave out --data-path, and change it afterwards with "${program} swarm update --data-path ${dataPath}"`,
+        ]
+      : []),
+  ];
 }
 
 export const lockedObstacle = ({ server }: Surveyed): string =>
@@ -161,7 +183,8 @@ async function checkNetwork(
   { hosts, witnesses, existing, dataPath, link }: JoinRequest,
   newcomers: readonly Surveyed[],
 ): Promise<{ network: Network; busy: string[] }> {
-  const wish = existing ? wishOf(existing) : { dataPath, dataPort: defaultDataPort };
+  const wanted = dataPath ?? (hosts.every(hasWireguard) ? 'wireguard' : undefined);
+  const wish = existing ? wishOf(existing) : { dataPath: wanted, dataPort: defaultDataPort };
   const managers = (existing?.nodes ?? [])
     .filter((node) => isManager(node) && !problemOf(node))
     .map((node) => ({ node, server: [...hosts, ...witnesses].find((host) => nodeOf(host, [node]))?.server }));

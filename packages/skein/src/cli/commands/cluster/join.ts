@@ -71,7 +71,7 @@ export async function createCluster(
   if (!announce(context, { ...plan, steps, obstacles }, isDryRun)) return;
   await resumably(context, async () => {
     const installed = await installAll(context, request);
-    const { server } = first ?? (await found(context, installed, plan.network));
+    const { server } = first ?? (await found(context, installed, plan.network, dataPath));
     await joinAll(context, server.daemon, installed, plan.network);
     const managers = await promote(context, server.daemon, installed);
     const { nodes } = await readSwarm(server.daemon);
@@ -138,13 +138,21 @@ function addressOf({ name }: Server, { addresses }: Network): { AdvertiseAddr: s
   return { AdvertiseAddr: address, ListenAddr: `${address.includes(':') ? '[::]' : '0.0.0.0'}:${managerPort}` };
 }
 
-/** Creates the swarm. @returns its manager. */
-async function found({ out }: Context, hosts: readonly Surveyed[], network: Network): Promise<Surveyed> {
+/** Creates the swarm, which remembers it if the user has chosen VXLAN. @returns its manager. */
+async function found(
+  { out }: Context,
+  hosts: readonly Surveyed[],
+  network: Network,
+  chosen: DataPath | undefined,
+): Promise<Surveyed> {
   const founder = founderAmong(hosts.map((host) => ({ ...candidateOf(host), host })))?.host;
   if (!founder) throw new Error('a swarm needs a host');
   const { server } = founder;
   out.write(`${server.name}: creating the swarm\n`);
-  const body = { ...addressOf(server, network), DataPath: network.dataPath };
+  const body = {
+    ...addressOf(server, network),
+    DataPath: network.dataPath === 'wireguard' ? 'wireguard' : (chosen ?? ''),
+  };
   await server.daemon.ask((client) => client.send('/swarm/init', { body }));
   return founder;
 }

@@ -1,5 +1,6 @@
 /** Chooses each host's address and the data path, from the probes that arrived. Pure. */
-import { BlockList, isIP } from 'node:net';
+import { isIP } from 'node:net';
+import { isPrivate } from '../../../base/network/private.ts';
 
 export type DataPath = 'vxlan' | 'wireguard';
 
@@ -23,6 +24,7 @@ export interface Probe {
 
 /** The choices of the user or of the existing swarm. */
 export interface Wish {
+  /** Undefined if nobody has chosen, and a host lacks WireGuard. */
   readonly dataPath: DataPath | undefined;
   readonly dataPort: number;
 }
@@ -37,15 +39,6 @@ export interface Network {
 export const managerPort = 2377;
 export const defaultDataPort = 4789;
 const gossipPorts = ['7946/tcp', '7946/udp'];
-
-/** RFC 1918 and RFC 4193. The range of carrier-grade NAT is shared with strangers. */
-const privateRanges = new BlockList();
-privateRanges.addSubnet('10.0.0.0', 8);
-privateRanges.addSubnet('172.16.0.0', 12);
-privateRanges.addSubnet('192.168.0.0', 16);
-privateRanges.addSubnet('fc00::', 7, 'ipv6');
-export const isPrivate = (address: string): boolean =>
-  privateRanges.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4');
 
 /** @returns the ports of a host. Without a data path, those of both. */
 export function portsOf({ dataPath, dataPort }: Wish, peer?: Peer): string[] {
@@ -114,7 +107,7 @@ export function chooseNetwork(
   return {
     dataPath,
     addresses: new Map(known.map(({ peer, address }) => [peer.name, address])),
-    obstacles: closed.length > 0 ? [[...closed, ...remedy(wish)].join('\n')] : [],
+    obstacles: closed.length > 0 ? [[...closed, remedy({ ...wish, dataPath })].join('\n')] : [],
   };
 }
 
@@ -148,12 +141,5 @@ function closedPorts({ peer, address, lost, isReached }: Reach): string[] {
   );
 }
 
-function remedy(wish: Wish): string[] {
-  const ports = (dataPath: DataPath): string => portsOf({ ...wish, dataPath }).join(', ');
-  return [
-    `Open ${ports(wish.dataPath ?? 'vxlan')} between the hosts, in their firewalls and in the provider's.`,
-    ...(wish.dataPath
-      ? []
-      : [`With --data-path wireguard, or without a private network, ${ports('wireguard')} suffice.`]),
-  ];
-}
+const remedy = (wish: Wish): string =>
+  `Open ${portsOf(wish).join(', ')} between the hosts, in their firewalls and in the provider's.`;

@@ -65,6 +65,8 @@ for kind in veth bridge wireguard 'vxlan id 1 dstport 4789'; do
   unshare --net ip link add test type $kind || echo "lacks=\${kind%% *}"
 done
 [ -d /sys/module/nf_tables ] || modprobe -qn nf_tables || grep -qw nft_do_chain /proc/kallsyms || nft list tables >/dev/null || echo lacks=nftables
+# The addresses inside WireGuard are IPv6.
+[ -e /proc/net/if_inet6 ] || echo lacks=wireguard
 ip -o address show up scope global | sed 's/^/address=/'
 if has dockerd || pidof dockerd >/dev/null; then
   echo docker=installed

@@ -6,13 +6,14 @@ import type { DoctorReport } from '../../../observe/doctor/index.ts';
 import type { Context } from '../../command/command.ts';
 import { reportText } from '../doctor.ts';
 import { backUpOn } from './backup.ts';
-import { packageObstacles } from './checks.ts';
+import { packageObstacles, wireguardObstacles } from './checks.ts';
 import { Daemon } from './daemon.ts';
 import type { Package } from './deb.ts';
 import { checkConfiguration, install, packageDirectory } from './install.ts';
 import type { JoinOptions } from './join.ts';
 import { nodeOf, readSwarm } from './join-plan.ts';
 import { doctorObstacles, passingReport, surveyMembers, unlockKeyOf, untilActive } from './members.ts';
+import type { DataPath } from './network.ts';
 import { updateAdvice } from './origin.ts';
 import { originAdvice, packageFor, packagesFor } from './packages.ts';
 import { untilProxyIsUpgraded } from './proxy.ts';
@@ -21,8 +22,10 @@ import { isManager, problemOf, upgradeOrder } from './roles.ts';
 import { teachManagers } from './saved-context.ts';
 import { allOf } from './server.ts';
 import type { Surveyed } from './survey.ts';
+import { nextPath, settlePath } from './upgrade-path.ts';
 
 export interface UpgradeOptions extends JoinOptions {
+  readonly dataPath: DataPath | undefined;
   /** Checks of the doctor. */
   readonly skip: readonly string[];
 }
@@ -34,7 +37,7 @@ interface Member extends Surveyed {
 
 export async function upgradeCluster(context: Context, options: UpgradeOptions): Promise<void> {
   const { out } = context;
-  const { sources, isDryRun, skip } = options;
+  const { sources, isDryRun, dataPath, skip } = options;
   using owner = new DisposableStack();
   const manager = owner.use(new Daemon(context.client.host, context));
   const known = upgradeOrder((await readSwarm(manager)).nodes);
@@ -56,19 +59,23 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   const keepers = due.filter(({ node, facts, deb }) => isManager(node) && facts.installed !== deb.version);
   out.write('Running the doctor\n');
   let report = await manager.ask((client) => examine(client, skip));
+  const path = nextPath(existing, dataPath);
   const steps = [
     ...[...packages.values()].map(({ source }) => `take Skein ${version} from ${source}`),
     ...keepers.map(({ server }) => `save the swarm's state on ${server.name}`),
     ...due.map(({ server, node, facts }) => `upgrade the ${node.Spec?.Role} ${server.name} from ${facts.installed}`),
+    ...(path ? [path.step] : []),
   ];
   const obstacles = [
     ...members.flatMap((member) => packageObstacles(member, member.deb)),
+    ...(path?.dataPath === 'wireguard' ? wireguardObstacles(members) : []),
     ...existing.nodes.flatMap((node) => problemOf(node) ?? []),
     ...doctorObstacles(report),
   ];
   const notes = due.length === 0 ? ['all hosts have this version already'] : [];
   if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
+    await resumably(context, () => settlePath(context, manager, dataPath));
     out.write(`All hosts run Skein ${version} already.\n${originAdvice(sources)}`);
     teachManagers(context, existing.nodes);
     return await untilProxyIsUpgraded(context, manager);
@@ -93,6 +100,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
         throw error instanceof CommandError ? stoppedAt(member, due, error) : error;
       });
     }
+    await settlePath(context, manager, dataPath);
   });
   out.write(`${reportText(report)}All hosts run Skein ${version}.\n${updateAdvice(version)}`);
   teachManagers(context, existing.nodes);

@@ -8,7 +8,7 @@ import { backup } from './backup.ts';
 import { certificateAuthority } from './ca.ts';
 import { httpsFlags, updateHttps } from './https.ts';
 import { printUnlockKey, unlock, unlockKey } from './lock.ts';
-import { networkFlags, updateNetwork } from './network.ts';
+import { checkDataPathFlag, networkFlags, updateNetwork } from './network.ts';
 import { readdress } from './readdress.ts';
 import { applySettings, settingFlags, updateSwarm } from './settings.ts';
 import { testAlert, updateWebhook, webhookFlag } from './webhook.ts';
@@ -21,7 +21,7 @@ const init = command(
   `
   --advertise-addr string                  Advertised address (format: "<ip|interface>[:port]")
   --availability string=active             Availability of the node ("active", "pause", "drain")
-  --data-path string=vxlan                 What carries the traffic between nodes ("vxlan", "wireguard")
+  --data-path string                       What carries the traffic between nodes ("vxlan", "wireguard"; default: wireguard on a public address)
   --data-path-addr string                  Address or interface to use for data path traffic (format: "<ip|interface>")
   --data-path-port uint32=0                Port number to use for data path traffic (1024 - 49151). If no value is set or is set to 0, the default port (4789) is used
   --default-addr-pool ipNetSlice           Default address pool in CIDR format
@@ -30,6 +30,7 @@ const init = command(
   --listen-addr node-addr=0.0.0.0:2377     Listen address (format: "<ip|interface>[:port]")
   ${settingFlags}`,
   async (context, flags) => {
+    checkDataPathFlag(flags);
     const nodeId = await context.client.post('/swarm/init', { body: initRequest(flags) });
     if (flags.text('data-path') === 'wireguard') await requireWireguard(context);
     context.out.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`);

@@ -31,14 +31,25 @@ const phaseTexts: Readonly<Record<string, string>> = {
   undo: 'Closing the new path again',
 };
 
+/** @returns undefined if `--data-path` is not given. @throws CommandError */
+export function checkDataPathFlag(flags: Flags): 'vxlan' | 'wireguard' | undefined {
+  const text = flags.text('data-path');
+  if (text === 'vxlan' || text === 'wireguard') return text;
+  if (flags.changed('data-path')) throw new CommandError(`invalid --data-path "${text}": use vxlan or wireguard`);
+  return undefined;
+}
+
+/** Resolves when all nodes have the path. */
+export async function changeDataPath(context: Context, body: PostRoutes[typeof route]['body']): Promise<void> {
+  const id = await request(context, body);
+  if (id !== '') await follow(context, id);
+}
+
 /** Resolves when all nodes have what the flags ask for. */
 export async function updateNetwork(context: Context, flags: Flags): Promise<void> {
-  if (flags.changed('data-path') && flags.text('data-path') === '')
-    throw new CommandError('invalid --data-path "": use vxlan or wireguard');
-  if (flags.changed('data-path') || flags.changed('data-path-port')) {
+  if (checkDataPathFlag(flags) || flags.changed('data-path-port')) {
     const DataPathPort = flags.changed('data-path-port') ? flags.number('data-path-port') || defaultPort : 0;
-    const id = await request(context, { DataPath: flags.text('data-path'), DataPathPort });
-    if (id !== '') await follow(context, id);
+    await changeDataPath(context, { DataPath: flags.text('data-path'), DataPathPort });
   }
   const AddAddrPools = flags.list('default-addr-pool-add');
   if (AddAddrPools.length > 0) await request(context, { AddAddrPools });

@@ -14,8 +14,8 @@ import {
 import { errorText, ignoring, type Logger, SkeinError } from '../../../base/index.ts';
 import { ManagedTable, type TableWatch } from '../../nftables/index.ts';
 import type { OverlayState } from '../state.ts';
-import type { EncryptionKey, EncryptionReport, OverlayNetwork, TunnelEnd, TunnelEnds } from '../types.ts';
-import { plainEnds } from '../vxlan/ends.ts';
+import type { EncryptionKey, EncryptionReport, OverlayNetwork, TunnelEnds } from '../types.ts';
+import { espStage, plainEnds } from '../vxlan/ends.ts';
 import { type Associations, associationsWith, changesTo } from './associations.ts';
 import { type EncryptedTunnels, encryptionTable, plaintextSenders } from './firewall.ts';
 import { missingModule } from './support.ts';
@@ -25,6 +25,7 @@ const currentKey = 'current';
 type ProtectedNetwork = Pick<OverlayNetwork, 'id'> & { readonly subnets: readonly { readonly vni: number }[] };
 
 interface EncryptedNetwork {
+  /** Their plaintext is dropped. None while some hosts may still send it. */
   readonly vnis: readonly number[];
   /** Two while the swarm changes the port. */
   readonly ports: readonly number[];
@@ -64,7 +65,7 @@ export class Encryption implements Disposable {
     this.#table = ManagedTable.open(host, encryptionTable);
     tables.keep(this.#table, 'of encrypted networks');
     for (const stored of state.networks.all().values())
-      if (stored.network.encrypted) this.#add(stored.network, plainEnds(stored));
+      if (espStage(stored.network, stored) !== 'off') this.#add(stored.network, stored);
   }
 
   /**
@@ -107,9 +108,9 @@ export class Encryption implements Disposable {
     throw new SkeinError('FailedPrecondition', `cannot join secure network ${name}: encryption keys not present`);
   }
 
-  /** From now on, tunnel packets of the network leave and enter this host only with ESP, or inside WireGuard. */
+  /** From now on, tunnel packets of the network may use ESP. At the stage `only`, no others pass outside of WireGuard. */
   protect(network: ProtectedNetwork, ends: TunnelEnds): void {
-    this.#add(network, plainEnds(ends));
+    this.#add(network, ends);
     this.#reconcile();
   }
 
@@ -147,11 +148,13 @@ export class Encryption implements Disposable {
     this.#table[Symbol.dispose]();
   }
 
-  #add({ id, subnets }: ProtectedNetwork, ends: readonly TunnelEnd[]): void {
+  #add({ id, subnets }: ProtectedNetwork, all: TunnelEnds): void {
+    const ends = plainEnds(all);
     if (ends.length === 0) return;
     const { peers, knowsAllPeers } = this.#networks.get(id) ?? { peers: new Set<string>(), knowsAllPeers: false };
     const ports = ends.map(({ dataPathPort }) => dataPathPort);
-    this.#networks.set(id, { vnis: subnets.map(({ vni }) => vni), ports, peers, knowsAllPeers });
+    const vnis = espStage({ id, encrypted: true }, all) === 'only' ? subnets.map(({ vni }) => vni) : [];
+    this.#networks.set(id, { vnis, ports, peers, knowsAllPeers });
     this.#vtep = ends[0]?.vtep;
   }
 

@@ -1,5 +1,5 @@
 /** This host's ends of the data path. There are two while the swarm changes it. Pure. */
-import type { OverlayNetwork, TunnelEnd, TunnelEnds } from '../types.ts';
+import type { EspStage, OverlayNetwork, TunnelEnd, TunnelEnds } from '../types.ts';
 
 /** Of all addresses inside WireGuard. A prefix for local use (RFC 4193): it exists only there, so it need not be unique. */
 export const wireguardPrefix = 'fd73:6b65:696e';
@@ -10,13 +10,28 @@ export const isInWireguard = ({ vtep }: Pick<TunnelEnd, 'vtep'>): boolean => vte
 export const usesEsp = (network: Pick<OverlayNetwork, 'encrypted'>, end: Pick<TunnelEnd, 'vtep'>): boolean =>
   network.encrypted && !isInWireguard(end);
 
-/** @returns the ends without other members of the object, in a form that can be compared and stored. */
-export const endsOf = ({ vtep, dataPathPort, pathMtu, spare }: TunnelEnds): TunnelEnds => ({
-  vtep,
-  dataPathPort,
-  ...(pathMtu !== undefined && { pathMtu }),
-  ...(spare && { spare }),
-});
+type Encryptable = Pick<OverlayNetwork, 'id' | 'encrypted'>;
+
+export const espStage = ({ id, encrypted }: Encryptable, { esp }: Pick<TunnelEnds, 'esp'>): EspStage =>
+  esp?.[id] ?? (encrypted ? 'only' : 'off');
+
+/** @returns the ends of one network without other members of the object, in a form that can be compared and stored. */
+export function endsOf(network: Encryptable, { vtep, dataPathPort, pathMtu, spare, esp }: TunnelEnds): TunnelEnds {
+  const stage = espStage(network, { esp });
+  return {
+    vtep,
+    dataPathPort,
+    ...(pathMtu !== undefined && { pathMtu }),
+    ...(spare && { spare }),
+    ...(stage !== espStage(network, {}) && { esp: { [network.id]: stage } }),
+  };
+}
+
+/** @returns the network with the encryption that it sends with. */
+export function asSent(network: OverlayNetwork, ends: TunnelEnds): OverlayNetwork {
+  const encrypted = ['sends', 'only'].includes(espStage(network, ends));
+  return encrypted === network.encrypted ? network : { ...network, encrypted };
+}
 
 export const bothEnds = (ends: TunnelEnds): TunnelEnd[] => (ends.spare ? [ends, ends.spare] : [ends]);
 

@@ -15,7 +15,7 @@ import { type LocalView, type PeerRows, PeerTable } from '../peers/peers.ts';
 import type { StoredEndpoint } from '../state.ts';
 import { subnetOf } from '../subnets.ts';
 import type { EndpointState, ForwardingReport, OverlayNetwork, TunnelEnds } from '../types.ts';
-import { plainVteps, sendingVtep, usesEsp } from './ends.ts';
+import { espStage, plainVteps, sendingVtep, usesEsp } from './ends.ts';
 import { inspectPeerRows, inspectTunnel, presentPeerRows, reconcilePeerRows } from './peer-rows.ts';
 
 /** Changes within this time are programmed together. */
@@ -139,6 +139,16 @@ export class ForwardingTables {
     this.#program();
   }
 
+  /** Leaves the network's packets to the kernel. The programs of an earlier daemon are replaced first, as only own maps can be emptied. */
+  leaveFastPath(): void {
+    const local = this.#local();
+    const name = networkNamespaceName(local.network.id);
+    if (!this.#host.namespaces.has(name)) return;
+    using overlay = this.#host.namespaces.open(name);
+    this.#writeFastPath(overlay, local, { neighbours: new Map(), forwarding: new Map() });
+    this.#host.fastPath.forget(local.network.id);
+  }
+
   /** Updates what depends on an endpoint of this host that came or went. */
   touch(endpoint: StoredEndpoint): void {
     this.#peers.touch([...plainAddresses(endpoint), endpoint.mac]);
@@ -198,7 +208,7 @@ export class ForwardingTables {
       if (this.#written === undefined) local.guard.distrust();
       // The guard comes first, so that it knows a new peer before a packet can be sent there.
       local.guard.enforceOrLog();
-      if (local.network.encrypted)
+      if (espStage(local.network, local.tunnel) !== 'off')
         this.#host.encryption.connect(
           local.network.id,
           plainVteps(this.#ends, this.#peers.vteps()),

@@ -1,4 +1,5 @@
 /** Encrypted networks: packets between the hosts that are lost, or not encrypted. */
+import type { ClusterFacts } from '../facts.ts';
 import { findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';
@@ -59,9 +60,29 @@ const plaintext = findingKind(
   }),
 );
 
+const exposed = findingKind(
+  {
+    name: 'plain-shared-network',
+    check: 'tunnel',
+    reports: 'a service with an encrypted network whose published ports or proxy are not encrypted',
+    standsAlone: true,
+  },
+  ({ network, services, reasons }: NonNullable<ClusterFacts['exposed']>[number]) => ({
+    // A failure would stop the upgrade or the migration that ends it.
+    severity: 'warn',
+    subject: `the network ${network} carries plaintext of services that have an encrypted network`,
+    affects: `connections to ${services.join(', ')} that cross hosts`,
+    because: reasons.join('; ') || 'the managers are still encrypting it',
+    remedy:
+      'remove the cause, and the managers encrypt it within ten minutes; or run "skein swarm update --data-path wireguard"',
+    about: { services },
+  }),
+);
+
 export function checkEncryption(view: View): Finding[] {
   return [
     ...pairs(view, isOnlyEspLost).map((pair) => espLost(view, pair)),
+    ...(view.snapshot.cluster?.exposed ?? []).map((each) => exposed(each)),
     ...view.hosts.flatMap(({ node, plaintextFrom = [] }) =>
       plaintextFrom.map((address) => plaintext(view, node.hostname, view.host(address))),
     ),

@@ -9,7 +9,7 @@ import { formatUnlockKey, parseUnlockKey } from '../../keys/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { defaultSubnetSize, withFurtherPools } from '../allocator/index.ts';
 import { nextRootCa, withoutAuthority } from '../ca/index.ts';
-import { beginChange, currentPath, runningChange } from '../data-path/index.ts';
+import { beginChange, currentPath, encryptNetworks, runningChange } from '../data-path/index.ts';
 import { clusterName } from '../predefined.ts';
 import type { Control } from '../types.ts';
 import { unlockKeyOf, updateUnlockKey, withKnownKey } from '../unlock-key.ts';
@@ -26,6 +26,7 @@ type ClusterControl =
   | 'answerForTasks'
   | 'confirmUnlockKey'
   | 'changeNetwork'
+  | 'encryptNetworks'
   | 'dataPathChange';
 
 export function clusterControl({ store, dataPath }: ControlOptions): Pick<Control, ClusterControl> {
@@ -53,10 +54,12 @@ export function clusterControl({ store, dataPath }: ControlOptions): Pick<Contro
         const stored = theCluster(tx);
         const defaultAddressPool = withFurtherPools(stored, addressPools);
         const change = beginChange(tx, stored, path);
-        const next = { ...stored, defaultAddressPool, ...(change && { dataPathChange: change }) };
+        const choice = path.wireguard !== undefined && { hasChosenVxlan: !path.wireguard };
+        const next = { ...stored, defaultAddressPool, ...choice, ...(change && { dataPathChange: change }) };
         if (!equals(ClusterSchema, stored, next)) tx.update('cluster', next);
         return change?.id ?? '';
       }),
+    encryptNetworks: (refusal, signal) => encryptNetworks(store, refusal, signal),
     dataPathChange: () => {
       const cluster = store.view(theCluster);
       if (runningChange(cluster) === undefined) return { change: cluster.dataPathChange, awaited: [] };
@@ -97,6 +100,7 @@ function redacted({ id, meta, spec, rootCa, ...cluster }: Cluster): Cluster {
       vxlanUdpPort: currentPath(cluster).port,
       fips: cluster.fips,
       wireguard: cluster.wireguard,
+      hasChosenVxlan: cluster.hasChosenVxlan,
     }),
   );
   const hidden = new Uint8Array();

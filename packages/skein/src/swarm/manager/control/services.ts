@@ -23,6 +23,7 @@ import {
 } from '../allocator/index.ts';
 import { keepStoredForm } from '../comparable-spec.ts';
 import { planJob } from '../cron/index.ts';
+import { refusePlaintext } from '../data-path/index.ts';
 import { isProxy, reconcileProxy } from '../https/proxy.ts';
 import { isBackend } from '../https/sites.ts';
 import { isJob, isOutdated, isServing } from '../tasks.ts';
@@ -166,6 +167,8 @@ function checkAgainstOthers(tx: ReadTransaction, service: Service, before?: Serv
   checkServicePolicy(tx, service, before);
   if (publishesThroughIngress(service) && !findIngress(tx))
     throw new RpcError('FailedPrecondition', 'service needs ingress network, but no ingress network is present');
+  // Last, so that no network becomes encrypted for a request that fails otherwise.
+  refusePlaintext(tx, service, before);
 }
 
 /** A rollback can refer to a removed network. Requested virtual IPs must belong to one of the service's networks. */

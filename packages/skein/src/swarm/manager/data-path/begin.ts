@@ -1,6 +1,6 @@
 /** Whether a swarm can move to another data path. */
 import { create } from '@bufbuild/protobuf';
-import { newObjectId, SkeinError } from '../../../base/index.ts';
+import { hasFeature, newObjectId, SkeinError } from '../../../base/index.ts';
 import {
   type Cluster,
   type DataPathChange,
@@ -9,22 +9,23 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, PortConfig_Protocol } from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction } from '../../store/index.ts';
+import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { smallestHostMtu } from '../allocator/index.ts';
 import { runsSkein } from '../group/requirements.ts';
 import { currentPath, hostName, pathName, runningChange } from './paths.ts';
+import { isGone } from './phases.ts';
+import { encryptedOption, exposingNetworks, isEncrypted, markEncrypted } from './shared-networks.ts';
 
 /** New networks get no larger MTU. */
 const ethernetMtu = 1500;
 const gossipPort = 7946;
-const encrypted = 'encrypted';
 
 /**
  * @returns the change that leads to the path: a new one, or the one under way. Undefined if the swarm has that path.
  * @throws SkeinError FailedPrecondition with each obstacle and its remedy.
  */
 export function beginChange(
-  tx: ReadTransaction,
+  tx: WriteTransaction,
   cluster: Cluster,
   request: { readonly wireguard?: boolean; readonly port?: number },
 ): DataPathChange | undefined {
@@ -35,21 +36,25 @@ export function beginChange(
   if (running?.phase === Phase.UNDO)
     throw refusal(['the last change has failed and is being undone: try again in a moment']);
   if (running && (running.to?.wireguard !== wireguard || running.to.port !== port)) {
-    const flags = `--data-path ${running.to?.wireguard ? 'wireguard' : 'vxlan'} --data-path-port ${running.to?.port}`;
+    const doing = running.encrypts.length > 0 ? 'encrypting a network' : `changing to ${pathName(running.to)}`;
     throw refusal([
-      `it is still changing to ${pathName(running.to)}: wait for that with "skein swarm update ${flags}"`,
+      `it is still ${doing}: wait for that with "skein swarm update --data-path-port ${running.to?.port}"`,
     ]);
   }
   if (running) return running;
   if (wireguard === from.wireguard && port === from.port) return undefined;
 
   const leavesWireguard = from.wireguard && !wireguard;
+  const exposing = leavesWireguard ? exposingNetworks(tx, tx.list('service')).map(({ id }) => id) : [];
   const obstacles = [
     ...tx.list('node').flatMap((node) => obstacleOf(node) ?? []),
     ...(port === from.port ? [] : usersOfPort(tx, port)),
     ...(leavesWireguard ? networksWithoutEsp(tx) : []),
+    ...(exposing.length > 0 ? tx.list('node').flatMap((node) => olderRelease(node) ?? []) : []),
   ];
   if (obstacles.length > 0) throw refusal(obstacles);
+  // Inside WireGuard, nodes need not learn of it at the same time.
+  markEncrypted(tx, exposing);
   const hostMtu = smallestHostMtu(tx, wireguard);
   const hasOtherSizes = wireguard !== from.wireguard;
   return create(DataPathChangeSchema, {
@@ -57,10 +62,38 @@ export function beginChange(
     from,
     to: { wireguard, port, mtu: hasOtherSizes ? (wireguard ? hostMtu : 0) : from.mtu },
     probeMtu: hasOtherSizes ? Math.min(hostMtu ?? ethernetMtu, ethernetMtu) : 0,
-    probesEsp:
-      leavesWireguard && tx.list('network').some(({ driverState }) => encrypted in (driverState?.options ?? {})),
+    probesEsp: leavesWireguard && tx.list('network').some(isEncrypted),
   });
 }
+
+/** @returns why running networks cannot become encrypted. */
+export function encryptionObstacles(tx: ReadTransaction, networkIds: readonly string[]): string[] {
+  const hasIngress = networkIds.some((id) => tx.get('network', id)?.spec?.ingress);
+  return tx.list('node').flatMap((node) => {
+    if (runsSkein(node) || node.description === undefined)
+      return olderRelease(node) ?? (isGone(node) ? undefined : obstacleOf(node)) ?? [];
+    // The proxy's network has no tasks on dockerd.
+    if (!hasIngress) return [];
+    return `node ${hostName(node)} runs dockerd, which cannot encrypt a running network: run "skein migrate" there, or create the ingress network again with --opt encrypted`;
+  });
+}
+
+/** @returns a change that keeps the path, and encrypts running networks. */
+export function encryptionChange(cluster: Cluster, networkIds: readonly string[]): DataPathChange {
+  const path = currentPath(cluster);
+  return create(DataPathChangeSchema, {
+    id: newObjectId(),
+    from: path,
+    to: path,
+    probesEsp: true,
+    encrypts: [...networkIds],
+  });
+}
+
+const olderRelease = (node: Node): string | undefined =>
+  runsSkein(node) && !hasFeature(node, 'late-encryption')
+    ? `node ${hostName(node)} has an earlier release of Skein, which cannot encrypt a running network: upgrade it`
+    : undefined;
 
 const refusal = (obstacles: readonly string[]): SkeinError =>
   new SkeinError('FailedPrecondition', `the data path cannot change: ${obstacles.join('\n')}`);
@@ -89,8 +122,8 @@ function usersOfPort(tx: ReadTransaction, port: number): string[] {
 /** The nodes never learned that these networks have to be encrypted. */
 function networksWithoutEsp(tx: ReadTransaction): string[] {
   return tx.list('network').flatMap(({ spec, driverState }) => {
-    if (driverState?.name !== 'overlay' || encrypted in driverState.options) return [];
-    if (!(encrypted in (spec?.driverConfig?.options ?? {}))) return [];
+    if (driverState?.name !== 'overlay' || encryptedOption in driverState.options) return [];
+    if (!(encryptedOption in (spec?.driverConfig?.options ?? {}))) return [];
     return `network ${spec?.annotations?.name} would lose its encryption, because it was created for an earlier release of Skein: move its services to a new network with --opt encrypted, and remove it`;
   });
 }

@@ -4,10 +4,10 @@ import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { featurePlugin, silentLogger } from '../../../base/index.ts';
 import { DataPathReportSchema } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import { type Node, DataPathChange_Phase as Phase } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { EndpointSpecSchema, NetworkSpecSchema, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { HostNetworkSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { TestCluster, withoutFeatures } from '../testing/cluster.ts';
-import { DataPathChanger, dataPathSettings } from './index.ts';
+import { serviceSpec, TestCluster, withoutFeatures } from '../testing/cluster.ts';
+import { DataPathChanger, dataPathSettings, exposedServices, PlaintextNetworks } from './index.ts';
 
 const ids = ['n1', 'n2', 'n3'];
 const phases = [Phase.OFFER, Phase.PROVE, Phase.ACCEPT, Phase.SEND, Phase.COMMIT, Phase.CLOSE];
@@ -194,4 +194,131 @@ test('networks get subnets from a further pool when the first one is used up', a
   assert.deepEqual(cluster.control.cluster().defaultAddressPool, ['10.1.0.0/24', '10.2.0.0/16']);
   const id = cluster.createNetwork('further');
   assert.equal(cluster.store.view((tx) => tx.get('network', id))?.ipam?.configs[0]?.subnet, '10.2.0.0/24');
+});
+
+test('the swarm remembers a choice of VXLAN, also if nothing has to change', (t) => {
+  const swarm = swarmOf(t);
+  assert.equal(swarm.stored().hasChosenVxlan, false);
+  assert.equal(swarm.begin({ wireguard: false }), '');
+  swarm.begin({ port: 5000 });
+  swarm.reach(Phase.DONE);
+  assert.equal(swarm.cluster.control.cluster().hasChosenVxlan, true);
+});
+
+const publish = (spec: ServiceSpec): void => {
+  spec.endpoint = create(EndpointSpecSchema, { ports: [{ targetPort: 80 }] });
+};
+const serve = ({ annotations }: ServiceSpec): void =>
+  void Object.assign(annotations?.labels ?? {}, { 'skein.https': `${annotations?.name}.example.com:80` });
+
+function swarmWithEsp(t: TestContext) {
+  const swarm = swarmOf(t);
+  const { control, store } = swarm.cluster;
+  const driverConfig = { name: 'overlay', options: { encrypted: '' } };
+  const esp = control.createNetwork(create(NetworkSpecSchema, { annotations: { name: 'esp' }, driverConfig })).id;
+  const deploy = (name: string, change: (spec: ServiceSpec) => void, networks = [esp]) =>
+    control.createService(serviceSpec(name, { networks, change })).id;
+  return Object.assign(swarm, {
+    esp,
+    deploy,
+    /** Stores a service as dockerd and 0.5.0 did. */
+    inherit: (name: string, change: (spec: ServiceSpec) => void): string => {
+      const service = swarm.cluster.service(deploy(name, change, []));
+      const spec = serviceSpec(name, { networks: [esp], change });
+      if (spec.task) spec.task.https = service.spec?.task?.https ?? 0;
+      store.update((tx) => tx.update('service', { ...service, spec }));
+      return service.id;
+    },
+    /** @returns what the API does after the refusal. */
+    encryptFor: (request: () => unknown): Promise<void> => {
+      try {
+        request();
+      } catch (error) {
+        assert.ok(error instanceof PlaintextNetworks, String(error));
+        return control.encryptNetworks(error, t.signal);
+      }
+      return assert.fail('the service was stored');
+    },
+    encrypted: (): string[] =>
+      Object.entries(swarm.settings().dataPath?.sharedNetworks ?? {}).flatMap(([id, is]) =>
+        is ? (control.findNetwork(id).spec?.annotations?.name ?? '') : [],
+      ),
+  });
+}
+
+test('a service with an encrypted network gets a port only after the mesh is encrypted', async (t) => {
+  const swarm = swarmWithEsp(t);
+  swarm.deploy('plain', publish, []);
+  const id = swarm.deploy('web', () => {});
+  swarm.cluster.run(2_000);
+  const addPort = () => swarm.cluster.update(id, publish);
+  const refused = swarm.encryptFor(addPort);
+  swarm.reach(Phase.PROVE);
+  swarm.report(ids, { unreached: { n2: 'ESP (IP protocol 50)' } });
+  swarm.report(ids);
+  await assert.rejects(
+    refused,
+    /service web .* plaintext on ingress.*host-n1 and host-n2 do not reach each other with ESP/s,
+  );
+  assert.deepEqual(swarm.encrypted(), []);
+
+  const encrypted = swarm.encryptFor(addPort);
+  swarm.reach(Phase.DONE);
+  await encrypted;
+  addPort();
+  assert.deepEqual(swarm.encrypted(), ['ingress']);
+  // A dockerd that joins or returns reads this copy.
+  const copy = swarm.cluster.node('n2').attachments.find(({ network }) => network?.spec?.ingress);
+  assert.equal(copy?.network?.driverState?.options.encrypted, '');
+});
+
+test("the proxy's network is created with encryption, or gets it without the nodes of dockerd and gone hosts", async (t) => {
+  const first = swarmWithEsp(t);
+  first.deploy('shop', serve);
+  assert.deepEqual(first.encrypted(), ['skein-https']);
+
+  const swarm = swarmWithEsp(t);
+  swarm.deploy('blog', serve, []);
+  swarm.cluster.changeNode('n2', withoutFeatures);
+  swarm.cluster.changeNode('n3', down);
+  const encrypted = swarm.encryptFor(() => swarm.deploy('shop', serve));
+  for (const phase of phases) assert.equal(swarm.report(['n1']), phase + 1);
+  await encrypted;
+  assert.deepEqual(swarm.encrypted(), ['skein-https']);
+});
+
+test('beside dockerd, a new port is refused, and an existing service stays until the leader can encrypt', async (t) => {
+  const swarm = swarmWithEsp(t);
+  const { description } = swarm.cluster.node('n2');
+  swarm.cluster.changeNode('n2', withoutFeatures);
+  const id = swarm.inherit('old', publish);
+  await assert.rejects(
+    swarm.encryptFor(() => swarm.deploy('new', publish)),
+    /host-n2 runs dockerd.*skein migrate/,
+  );
+  swarm.cluster.update(id, ({ task }) => task && task.forceUpdate++);
+  swarm.leader.run();
+  assert.equal(swarm.stored().dataPathChange, undefined);
+  assert.match(JSON.stringify(swarm.cluster.store.view(exposedServices)), /ingress.*old.*runs dockerd/);
+
+  swarm.cluster.changeNode('n2', (node) => void Object.assign(node, { description }));
+  swarm.leader.run();
+  swarm.report(ids, { error: 'no esp4' });
+  swarm.report(ids);
+  swarm.leader.run();
+  assert.equal(swarm.change().phase, Phase.FAILED, 'the leader pauses');
+  swarm.cluster.run(10 * 60_000);
+  swarm.leader.run();
+  swarm.reach(Phase.DONE);
+  assert.deepEqual([swarm.encrypted(), swarm.cluster.store.view(exposedServices)], [['ingress'], []]);
+});
+
+test('inside WireGuard the mesh needs no ESP, and it gets it on the way back', (t) => {
+  const swarm = swarmWithEsp(t);
+  swarm.begin({ wireguard: true });
+  swarm.reach(Phase.DONE);
+  swarm.deploy('web', publish);
+  assert.deepEqual(swarm.encrypted(), []);
+  swarm.begin({ wireguard: false });
+  assert.deepEqual([swarm.encrypted(), swarm.change().probesEsp], [['ingress'], true]);
 });

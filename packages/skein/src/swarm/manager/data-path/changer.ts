@@ -12,12 +12,16 @@ import {
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { checkedDataPathReport } from '../reported.ts';
+import { encryptionChange, encryptionObstacles } from './begin.ts';
 import { pathName, runningChange } from './paths.ts';
-import { advance, awaitedNodes } from './phases.ts';
+import { advance, awaitedNodes, participants } from './phases.ts';
+import { exposingNetworks, markEncrypted } from './shared-networks.ts';
 
 const pollMs = 100;
 /** A new leader begins again. Probes take up to 40 s of it. */
 const phaseTimeoutMs = 120_000;
+/** Between attempts to encrypt for existing services. No node can join during one. */
+const retryMs = 10 * 60_000;
 
 export class DataPathChanger implements LoopTask {
   readonly name = 'data path';
@@ -25,6 +29,7 @@ export class DataPathChanger implements LoopTask {
   /** By node ID. BOUNDED by the nodes of the swarm, and emptied after each change. */
   readonly #reports = new Map<string, DataPathReport>();
   #phase = { key: '', since: 0 };
+  #retryAt = 0;
 
   constructor(context: LoopContext) {
     this.#context = context;
@@ -40,12 +45,12 @@ export class DataPathChanger implements LoopTask {
   awaited(): string[] {
     return this.#context.store.view((tx) => {
       const change = changing(tx)?.change;
-      return change ? awaitedNodes(change, tx.list('node'), this.#reports) : [];
+      return change ? awaitedNodes(change, participants(change, tx.list('node')), this.#reports) : [];
     });
   }
 
   notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table }) => table === 'cluster');
+    return events.some(({ table }) => table === 'cluster' || table === 'node' || table === 'service');
   }
 
   run(): number | undefined {
@@ -53,18 +58,41 @@ export class DataPathChanger implements LoopTask {
     const { cluster, change } = store.view(changing) ?? {};
     if (cluster === undefined || change === undefined) {
       this.#reports.clear();
-      return undefined;
+      return this.#encryptForExisting();
     }
     const key = `${change.id} ${change.phase}`;
     if (this.#phase.key !== key) this.#phase = { key, since: clock.elapsed() };
     const isOverdue = clock.elapsed() - this.#phase.since > phaseTimeoutMs;
-    const next = store.view((tx) => advance(change, tx.list('node'), this.#reports, isOverdue));
+    const next = store.view((tx) => advance(change, participants(change, tx.list('node')), this.#reports, isOverdue));
     if (!equals(DataPathChangeSchema, change, next)) {
       store.update((tx) => enter(tx, cluster, next));
-      const details = { to: pathName(next.to), phase: Phase[next.phase], ...(next.error && { error: next.error }) };
+      if (next.phase === Phase.FAILED && next.encrypts.length > 0) this.#retryAt = clock.elapsed() + retryMs;
+      const details = {
+        to: pathName(next.to),
+        encrypts: next.encrypts,
+        phase: Phase[next.phase],
+        ...(next.error && { error: next.error }),
+      };
       logger.info(details, 'the data path changes');
     }
     return clock.date() + pollMs;
+  }
+
+  /** Services of dockerd or of an earlier release keep running in plaintext until all nodes can encrypt. */
+  #encryptForExisting(): number | undefined {
+    const { store, clock } = this.#context;
+    const [cluster] = store.view((tx) => tx.list('cluster'));
+    if (cluster === undefined || cluster.wireguard) return undefined;
+    const networkIds = store.view((tx) =>
+      exposingNetworks(tx, tx.list('service')).flatMap(({ id }) =>
+        encryptionObstacles(tx, [id]).length > 0 ? [] : id,
+      ),
+    );
+    if (networkIds.length === 0) return undefined;
+    const pauseMs = this.#retryAt - clock.elapsed();
+    if (pauseMs > 0) return clock.date() + pauseMs;
+    store.update((tx) => tx.update('cluster', { ...cluster, dataPathChange: encryptionChange(cluster, networkIds) }));
+    return undefined;
   }
 }
 
@@ -81,6 +109,7 @@ function enter(tx: WriteTransaction, cluster: Cluster, change: DataPathChange): 
   const path = phase === Phase.COMMIT && to && { wireguard: to.wireguard, vxlanUdpPort: to.port, dataPathMtu: to.mtu };
   const next = { ...cluster, ...path, dataPathChange: isOver ? { ...change, ends: [] } : change };
   tx.update('cluster', next);
+  if (phase === Phase.COMMIT) markEncrypted(tx, change.encrypts);
   for (const stored of tx.list('node')) {
     const node: Node = { ...stored, vxlanUdpPort: next.vxlanUdpPort };
     const end = change.ends.find(({ nodeId }) => nodeId === node.id);

@@ -4,4 +4,7 @@
  */
 export { beginChange } from './begin.ts';
 export { DataPathChanger } from './changer.ts';
-export { currentPath, dataPathSettings, runningChange } from './paths.ts';
+export { encryptNetworks, exposedServices } from './encrypt.ts';
+export { currentPath, runningChange } from './paths.ts';
+export { dataPathSettings } from './settings.ts';
+export { PlaintextNetworks, refusePlaintext } from './shared-networks.ts';

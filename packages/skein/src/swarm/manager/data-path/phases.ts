@@ -8,6 +8,7 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { runsSkein } from '../group/requirements.ts';
 import { isReachable, keyBytes } from '../wireguard.ts';
 import { hostName } from './paths.ts';
 
@@ -16,6 +17,13 @@ export type Reports = ReadonlyMap<string, DataPathReport>;
 
 /** An error lists no more. */
 const mostLines = 10;
+
+/** A host that does not answer runs no containers that the others could reach. */
+export const isGone = (node: Node): boolean => isDown(node) && !node.status?.hostAnswers;
+
+/** @returns the nodes that a change waits for. A gone host learns of encrypted networks when it is back. */
+export const participants = ({ encrypts }: DataPathChange, nodes: readonly Node[]): readonly Node[] =>
+  encrypts.length > 0 ? nodes.filter((node) => runsSkein(node) && !isGone(node)) : nodes;
 
 /**
  * Before SEND, any trouble undoes the change. Afterwards it waits for each node, because both paths work meanwhile, and a node

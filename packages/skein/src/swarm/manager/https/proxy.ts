@@ -25,6 +25,7 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { addressPools, allocateNetwork, isProxyNetwork, type NetworkAllocationOptions } from '../allocator/index.ts';
+import { encryptedOption, hasEncryptedNetwork } from '../data-path/shared-networks.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive } from '../tasks.ts';
 import { ensureAccountKey } from './records.ts';
@@ -146,7 +147,9 @@ const nameTaken = (kind: string): RpcError =>
 
 function createNetwork(tx: WriteTransaction, allocation: NetworkAllocationOptions): void {
   const labels = { [skeinLabels.httpsNetwork.key]: 'true', [skeinLabels.policyFrom.key]: proxyName };
-  const spec = { annotations: { name: proxyName, labels }, driverConfig: { name: 'overlay' } };
+  const isEncrypted = tx.list('service').some((service) => isBackend(service) && hasEncryptedNetwork(tx, service));
+  const options: Record<string, string> = isEncrypted ? { [encryptedOption]: '' } : {};
+  const spec = { annotations: { name: proxyName, labels }, driverConfig: { name: 'overlay', options } };
   const network = create(NetworkSchema, { id: newObjectId(), spec });
   const { pools, size } = addressPools(tx.list('cluster')[0]);
   const hasRoom = pools.some(({ prefix }) => prefix <= largePool);

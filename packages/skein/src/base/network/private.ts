@@ -1,0 +1,15 @@
+import { BlockList, isIPv6 } from 'node:net';
+
+/** RFC 1918, RFC 4193, loopback and link-local. The range of carrier-grade NAT is shared with strangers. */
+const privateRanges = new BlockList();
+privateRanges.addSubnet('10.0.0.0', 8);
+privateRanges.addSubnet('172.16.0.0', 12);
+privateRanges.addSubnet('192.168.0.0', 16);
+privateRanges.addSubnet('127.0.0.0', 8);
+privateRanges.addSubnet('169.254.0.0', 16);
+privateRanges.addSubnet('fc00::', 7, 'ipv6');
+privateRanges.addSubnet('fe80::', 10, 'ipv6');
+privateRanges.addAddress('::1', 'ipv6');
+
+/** Skein sends plaintext to other addresses only if the user asks for it. */
+export const isPrivate = (address: string): boolean => privateRanges.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
