@@ -90,6 +90,8 @@ export class Kernel {
   listedAt = -Infinity;
   /** The ends at which probes of a new data path get answers. */
   readonly probed = new Set<TunnelEnd>();
+  /** The addresses from which it accepts VXLAN outside of WireGuard. Undefined while it has no such table. */
+  members: readonly string[] | undefined;
   readonly observers: readonly Observer[];
 
   constructor(machine: Machine, observers: readonly Observer[]) {
@@ -118,6 +120,7 @@ export class Kernel {
     }
     this.namespaces.clear();
     this.probed.clear();
+    this.members = undefined;
     this.pluginHolders.clear();
   }
 }
@@ -153,7 +156,9 @@ export function deliver({ overlay }: Link, address: string): Container | undefin
   const isReceiver = ({ networkId, ends }: Namespace): boolean =>
     networkId === overlay.networkId &&
     ends.some((each) => each.vtep === vtep && each.dataPathPort === end.dataPathPort);
-  return holder(overlay) ?? holder(kernelAt(overlay.kernel, end, vtep)?.namespaces.values().find(isReceiver), mac);
+  const far = kernelAt(overlay.kernel, end, vtep);
+  const isAccepted = vtep.includes(':') || far?.members?.includes(end.vtep);
+  return holder(overlay) ?? (isAccepted ? holder(far?.namespaces.values().find(isReceiver), mac) : undefined);
 }
 
 /** A part that has only some members. Its other methods do nothing. */

@@ -1,5 +1,6 @@
 /** Takes the place of the functions with which the overlay driver changes the kernel. */
 import { join } from 'node:path';
+import { MemberFilter } from '../../../packages/skein/src/net/overlay/members/member-filter.ts';
 import type { OverlayHost } from '../../../packages/skein/src/net/overlay/overlay-host.ts';
 import type { StoredEndpoint } from '../../../packages/skein/src/net/overlay/state.ts';
 import type { PathProbe, ProbeSpec, TunnelEnd, WireguardSpec } from '../../../packages/skein/src/net/overlay/types.ts';
@@ -107,7 +108,10 @@ export async function openProbe(_host: OverlayHost, { end, vteps }: ProbeSpec): 
 
 /** The fast path, encryption and policy are not simulated. */
 export function openOverlayHost(
-  parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger'> & { namespaceDirectory: string },
+  parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger' | 'tables'> & {
+    namespaceDirectory: string;
+    graceMs: number;
+  },
 ): OverlayHost {
   const kernel = ownKernel();
   const underlay = {
@@ -129,6 +133,7 @@ export function openOverlayHost(
         for (const observer of ownKernel().observers) observer.gotKeys?.(kernel, keys.at(-1)?.lamportTime ?? 0n);
       },
     }),
+    members: new MemberFilter(parts),
     repairs: { isPaused: false },
   };
 }
@@ -138,13 +143,6 @@ const gatewayEndpoint: StoredEndpoint = { id: 'gateway', address: '172.18.0.2/16
 export function Gateway(): object {
   return inert({ stored: undefined, allocate: () => gatewayEndpoint, complete: () => gatewayEndpoint });
 }
-
-/** For classes whose work is not simulated. */
-function Inert(): object {
-  return inert();
-}
-
-export { Inert as NetworkGuard, Inert as TableWatch };
 
 export function PublishedPorts(): object {
   return inert({ open: async () => [] });

@@ -42,6 +42,8 @@ const JOIN_GRACE = 500;
 export interface Delegate {
   /** Receives a user message from a packet or a stream. */
   message?(data: Uint8Array, from: Address): void;
+  /** A node has pinged this one. `host` is the packet's source, which may not be the node's advertised address. */
+  pinged?(name: string, host: string): void;
   /** Returns the user state to send in a push/pull. */
   localState?(join: boolean): Uint8Array;
   /** Receives a peer's user state. `quiet`: all other nodes know it already, so there is nothing to broadcast. */
@@ -241,6 +243,7 @@ export class Memberlist {
         this.#delegate.message?.(message.body, from);
         return;
       default:
+        if (message.type === 'ping') this.#delegate.pinged?.(message.body.sourceNode, from.host);
         this.#prober.handle(from, message);
         return;
     }

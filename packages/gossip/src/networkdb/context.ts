@@ -42,6 +42,8 @@ export interface Context {
   readonly peers: PeerTable;
   readonly store: TableStore;
   readonly watchers: Watchers;
+  /** BOUNDED by the callers of `NetworkDB.onSender`. */
+  readonly senderListeners: Set<(name: string, host: string) => void>;
   /** Networks that this node is on. */
   attached(): Iterable<OwnNetwork>;
 }
@@ -75,6 +77,7 @@ export function newContext(options: NetworkDBOptions): Context {
     peers,
     store,
     watchers,
+    senderListeners: new Set(),
     *attached() {
       for (const network of networks.values()) if (!network.leaving) yield network;
     },

@@ -48,6 +48,11 @@ export class Inbox {
   /**
    * Counts and drops what breaks the rules. Each part of a message is tried by itself: honest nodes pass on bad parts.
    */
+  /** Tells the listeners of `NetworkDB.onSender`. */
+  heard(name: string, host: string): void {
+    for (const listener of this.#context.senderListeners) this.#attempt(host, () => listener(name, host));
+  }
+
   #attempt(from: string, handle: () => void): void {
     try {
       handle();
@@ -119,6 +124,7 @@ export class Inbox {
   }
 
   #bulkSync(message: BulkSync, from: Address): void {
+    this.heard(message.nodeName, from.host);
     this.#witness(this.#context.tableClock, message.lTime);
     for (const data of message.events) {
       this.#attempt(formatAddress(from), () => {

@@ -136,6 +136,7 @@ export class NetworkDB implements AsyncDisposable {
       config: this.#options.memberlist ?? {},
       delegate: {
         message: (data, from) => this.#inbox.receive(data, from),
+        pinged: (name, host) => this.#inbox.heard(name, host),
         localState: (join) => this.#inbox.localState(join),
         mergeState: (state, quiet) => this.#inbox.mergeState(state, quiet),
       },
@@ -375,6 +376,16 @@ export class NetworkDB implements AsyncDisposable {
     };
     peers.lossListeners.add(call);
     return () => void peers.lossListeners.delete(call);
+  }
+
+  /**
+   * Calls `listener` with the sender of each ping and bulk sync. Behind NAT or with several addresses, `host` may not be the
+   * address that the node advertises. Returns a function that ends the calls.
+   */
+  onSender(listener: (name: string, host: string) => void): () => void {
+    const { senderListeners } = this.#context;
+    senderListeners.add(listener);
+    return () => void senderListeners.delete(listener);
   }
 
   /** Whether a host accepts or refuses a connection to the gossip port. Never rejects; takes up to 300 ms. */

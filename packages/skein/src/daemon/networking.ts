@@ -4,6 +4,7 @@ import { NetworkNamespace } from '@skein/netlink';
 import { predefinedId } from '../api/index.ts';
 import { createLoadBalancer } from '../net/balancer/index.ts';
 import { createDiscovery, NameServerLink } from '../net/discovery/index.ts';
+import { Egress } from '../net/egress/index.ts';
 import { LinkWatch } from '../net/links/index.ts';
 import { FirewalldZone, HostFirewall, NodeNetworks } from '../net/local/index.ts';
 import { raiseSuspicion } from '../net/nftables/index.ts';
@@ -13,7 +14,7 @@ import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../
 import { NodeServiceList } from '../tasks/executor/index.ts';
 import { keeperFiles } from './keeper/index.ts';
 import { followNameservers, hostNameservers, resolverOf } from './nameservers.ts';
-import { openEgress, openPolicy } from './policy.ts';
+import { openPolicy } from './policy.ts';
 import type { DaemonProcess } from './process.ts';
 
 export type Networking = Readonly<Awaited<ReturnType<typeof openNetworking>>>;
@@ -71,7 +72,7 @@ export async function openNetworking(daemon: DaemonProcess) {
   const nodeNetworks = parts.use(
     new NodeNetworks({ ...shared, host, stateDirectory: layout.nodeNetworks, defaultId, defaultNetwork }),
   );
-  const egress = parts.use(openEgress(host, namespaceDirectory, log('policy')));
+  const egress = parts.use(new Egress({ host, logger: log('policy') }));
   const below = { host, namespaces, overlay, nodeNetworks, discovery, balancer, egress, firewalld };
   const hostResolver = () => resolverOf(settings);
   const network = parts.use(

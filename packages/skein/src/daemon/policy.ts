@@ -3,8 +3,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { NetworkNamespace } from '@skein/netlink';
 import { featurePlugin, forgetBpfRefusal, type Logger, noteBpfRefusal } from '../base/index.ts';
-import { Egress, egressObstacle } from '../net/egress/index.ts';
-import { networkNamespaceName } from '../net/links/index.ts';
+import { type Egress, egressObstacle } from '../net/egress/index.ts';
 import { type OverlayDriver, probeGuard } from '../net/overlay/index.ts';
 import type { ContainerNetwork } from '../net/sandbox/index.ts';
 import type { HostFacts } from '../observe/index.ts';
@@ -14,10 +13,6 @@ import { NodePolicy } from '../tasks/executor/index.ts';
 import type { DaemonProcess } from './process.ts';
 
 type Parts = Readonly<{ overlay: OverlayDriver; egress: Egress; policy: NodePolicy }>;
-
-export function openEgress(host: NetworkNamespace, namespaceDirectory: string, logger: Logger): Egress {
-  return new Egress({ host, networkNamespace: (id) => join(namespaceDirectory, networkNamespaceName(id)), logger });
-}
 
 /**
  * Without these features, a node gets no tasks with enforced rules, and managers refuse to enforce rules for the tasks it has.
@@ -65,6 +60,7 @@ export async function openPolicy(
   network: Pick<ContainerNetwork, 'setEgressRules'>,
 ) {
   const policy = new NodePolicy({
+    setNodes: (addresses) => overlay.setNodes(addresses),
     file: layout.policy,
     enforce: async (rules) => {
       try {

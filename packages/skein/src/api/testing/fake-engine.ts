@@ -182,6 +182,7 @@ class FakeNetworking {
       adopt: unused,
       setEncryptionKeys: unused,
       setRules: unused,
+      setNodes: () => {},
       takeVerdicts: () => [],
       guards: () => [],
       encryption: () => this.encryption(),

@@ -8,6 +8,7 @@ const consequences = {
   mesh: 'nftables balances the routing mesh',
   'flow-cache': 'all packets of published ports pass the firewall',
   'connect-time': 'nftables balances virtual IPs, instead of the socket',
+  ingress: "tasks can claim each other's addresses on the ingress network",
   dns: 'nftables leads queries to the DNS servers',
   traffic: 'traffic is counted without its destination',
   losses: 'lost packets and unanswered connections are not counted',

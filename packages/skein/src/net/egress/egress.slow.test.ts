@@ -18,14 +18,13 @@ import {
 import { silentLogger } from '../../base/index.ts';
 import { compileRules, decideEgress, egressLabel, type Labels, modeLabel, noRules } from '../../base/policy/index.ts';
 import { eventually, testSeed } from '../../base/testing.ts';
-import { linkAlias, networkNamespaceName, plainAddresses } from '../links/index.ts';
+import { linkAlias, plainAddresses } from '../links/index.ts';
 import { reaches } from '../links/testing.ts';
 import { fingerprint } from '../nftables/index.ts';
 import { detachSourceCheck } from '../overlay/guard/index.ts';
 import { TestUnderlay, testContainer, testNetwork } from '../overlay/testing.ts';
 import { hostShape } from './host-table.ts';
 import { Egress, type EgressTask, egressObstacle } from './index.ts';
-import { ingressShape } from './ingress-table.ts';
 
 /** All of these are addresses of a namespace behind the host. */
 const outside = ['203.0.113.9', '203.0.113.77', '10.20.0.9', '2001:db8:1::9', '2001:db8:1::77', 'fd20::9'];
@@ -62,7 +61,7 @@ async function stage(name: string) {
   const start = async (service: string, number: number) => {
     const container = await host.driver.attach(testContainer(service, number, [ingress], true));
     const namespace = stack.use(NetworkNamespace.open(container.networkNamespace));
-    const task: EgressTask = { service, container, meshPorts: [{ protocol: 'udp', publishedPort: 5353 }] };
+    const task: EgressTask = { service, container };
     return { task, namespace, addresses: container.gateway ? plainAddresses(container.gateway) : [] };
   };
   const [web, free] = [await start('web', 3), await start('free', 4)];
@@ -82,15 +81,14 @@ async function stage(name: string) {
     for (const { namespace } of [web, free])
       for (const address of ['0.0.0.0', '::']) await listen(namespace, address, port);
   }
-  const networkNamespace = (id: string) => join(host.namespaceDirectory, networkNamespaceName(id));
   const daemons = stack.use(new DisposableStack());
   const open = (resyncIntervalMs = 60_000) =>
-    daemons.use(new Egress({ host: host.namespace, networkNamespace, logger: silentLogger(), resyncIntervalMs }));
+    daemons.use(new Egress({ host: host.namespace, logger: silentLogger(), resyncIntervalMs }));
   const tasks = () => [web.task, free.task];
   const egress = open();
   egress.follow(tasks);
   const kept = stack.move();
-  const parts = { host, world, web, free, accepted, egress, open, tasks, ingressPath: networkNamespace(ingress.id) };
+  const parts = { host, world, web, free, accepted, egress, open, tasks };
   return { ...parts, [Symbol.asyncDispose]: () => kept.disposeAsync() };
 }
 
@@ -179,8 +177,7 @@ test('replies and other services pass, ping follows the ports, and nothing stays
     { service: 'web', address: '10.20.0.9', isHost: false, protocol: 'icmp', port: 0, verdict: 'deny', count: 1 },
   ]);
   egress.setRules(noRules);
-  using overlay = NetworkNamespace.open(here.ingressPath);
-  assert.deepEqual([...tablesIn(host.namespace), ...tablesIn(overlay)], []);
+  assert.deepEqual(tablesIn(host.namespace), []);
   assert.ok(await connects(web.namespace, '10.20.0.9', 80));
 });
 
@@ -205,28 +202,12 @@ test('an audit records open connections, and enforcement closes both ends of the
   kept.destroy();
 });
 
-test('another source address and the ingress network are no way out', limit, async () => {
+test('another source address is no way out', limit, async () => {
   await using here = await stage('egress-doors');
-  const { egress, web, free, world } = here;
-  const [own, other] = [web.task.container.networkNamespace, free.task.container.networkNamespace];
-  const overIngress = (timeoutMs?: number) => reaches(own, other, '10.77.9.4', timeoutMs);
-  assert.ok(await overIngress());
+  const { egress, web, world } = here;
+  const own = web.task.container.networkNamespace;
   egress.setRules(only('none'));
   assert.ok(egress.isSealed('web'));
-  assert.equal(await overIngress(300), false);
-  await assert.rejects(connectTcpIn(web.namespace, { address: '10.77.9.4', port: 80, timeoutMs: 300 }));
-  assert.ok(await reaches(other, own, '10.77.9.3', undefined, 5353), 'a published UDP port answers');
-  assert.ok(await connects(free.namespace, '10.77.9.3', 80), 'TCP answers');
-  {
-    using overlay = NetworkNamespace.open(here.ingressPath);
-    using route = RouteSocket.open(overlay);
-    using nft = Nftables.open(overlay);
-    const port = route.links
-      .list()
-      .find(({ alias }) => alias === linkAlias(ingress.id, web.task.container.containerId));
-    const written = ingressShape.objects(new Map([[port?.name ?? '', web.task.meshPorts]]));
-    assertListedAs(nft.list(ingressShape.table), written);
-  }
   const { interfaceName = '' } = web.task.container.gateway ?? {};
   const [address = ''] = web.addresses;
   const [forged, gateway] = ['200', '1'].map((last) => address.replace(/\d+$/, last));
@@ -234,7 +215,6 @@ test('another source address and the ingress network are no way out', limit, asy
   assert.equal(await reaches(own, world.path, '10.20.0.9', 300), false);
   egress.setRules(rulesOf({ [egressLabel]: 'none', [modeLabel]: 'audit' }));
   assert.ok(await reaches(own, world.path, '10.20.0.9'), 'an audit drops nothing');
-  assert.ok(await overIngress());
 });
 
 test('rules outlive the daemon, and the next one adopts and repairs them', limit, async () => {

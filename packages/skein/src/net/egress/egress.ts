@@ -8,13 +8,11 @@ import { ManagedTable, TableWatch } from '../nftables/index.ts';
 import { AttemptReader } from './attempts.ts';
 import { reviewFlows } from './connections.ts';
 import { type HostRules, hostShape } from './host-table.ts';
-import { SideDoors } from './side-doors.ts';
+import { SourceChecks } from './source-checks.ts';
 import type { EgressCount, EgressTask, RuledTask } from './types.ts';
 
 export interface EgressOptions {
   readonly host: NetworkNamespace;
-  /** @returns the nsfs file of an overlay network on this host. */
-  readonly networkNamespace: (networkId: string) => string;
   readonly logger: Logger;
   /** Milliseconds between two checks of the programs, and between attempts after a failure. */
   readonly resyncIntervalMs?: number;
@@ -33,7 +31,7 @@ export class Egress implements Disposable {
   readonly #repeats: RepeatedMessages;
   readonly #tables: TableWatch;
   readonly #table: ManagedTable<HostRules>;
-  readonly #doors: SideDoors;
+  readonly #sourceChecks: SourceChecks;
   readonly #reader = new AttemptReader();
   readonly #resync: Disposable;
   #rules: RuleSet | undefined;
@@ -49,14 +47,14 @@ export class Egress implements Disposable {
   #counts: EgressCount[] = [];
 
   constructor(options: EgressOptions) {
-    const { host, networkNamespace, logger, resyncIntervalMs = defaultResyncIntervalMs } = options;
+    const { host, logger, resyncIntervalMs = defaultResyncIntervalMs } = options;
     this.#options = options;
     this.#repeats = new RepeatedMessages(logger);
     this.#tables = new TableWatch(logger);
     this.#table = ManagedTable.open(host, hostShape);
     this.#ruled = this.#table.exists() ? undefined : [];
     this.#tables.keep(this.#table, 'skein-egress');
-    this.#doors = new SideDoors(host, networkNamespace, this.#tables);
+    this.#sourceChecks = new SourceChecks(host);
     this.#resync = everyTick(resyncIntervalMs, () => this.#update(true));
   }
 
@@ -112,7 +110,7 @@ export class Egress implements Disposable {
     const lacksTable = this.#applied !== undefined && !this.#table.exists();
     return [
       ...(lacksTable ? ['the nft table skein-egress is missing'] : []),
-      ...this.#doors.problems(this.#ruled?.filter(isEnforced) ?? []),
+      ...this.#sourceChecks.problems(this.#ruled?.filter(isEnforced) ?? []),
     ];
   }
 
@@ -120,7 +118,6 @@ export class Egress implements Disposable {
   [Symbol.dispose](): void {
     this.#resync[Symbol.dispose]();
     this.#tasks = undefined;
-    this.#doors[Symbol.dispose]();
     this.#tables[Symbol.dispose]();
     this.#table[Symbol.dispose]();
   }
@@ -137,7 +134,7 @@ export class Egress implements Disposable {
     if (ruled.length === 0 && this.#ruled?.length === 0) return;
     try {
       this.#applyTable(rules, ruled);
-      if (isRepair || !isDeepStrictEqual(ruled, this.#ruled)) this.#closeDoors(tasks, ruled);
+      if (isRepair || !isDeepStrictEqual(ruled, this.#ruled)) this.#checkSources(tasks, ruled);
     } catch (error) {
       this.#failure = errorText(error);
       this.#ruled = undefined;
@@ -167,12 +164,12 @@ export class Egress implements Disposable {
     this.#applied = wanted;
   }
 
-  #closeDoors(tasks: readonly EgressTask[], ruled: readonly RuledTask[]): void {
+  #checkSources(tasks: readonly EgressTask[], ruled: readonly RuledTask[]): void {
     const closed = ruled.filter(isEnforced);
     const now = new Set(closed.map(idOf));
     const before = this.#ruled && new Set(this.#ruled.filter(isEnforced).map(idOf));
     const opened = tasks.filter((task) => !now.has(idOf(task)) && (before?.has(idOf(task)) ?? true));
-    this.#doors.apply(closed, opened);
+    this.#sourceChecks.apply(closed, opened);
     this.#ruled = ruled;
   }
 

@@ -74,7 +74,7 @@ function allow(chain: string, { target, ports }: Entry): NftObject[] {
   const to = isSubnet ? [toSubnet(target)] : target === 'host' ? [toHost] : [];
   if (ports === undefined) return [rule(chain, ...to, accept)];
   const pings = (isSubnet ? [familyOf(target)] : families).map(isPing);
-  return [portRange('dport', ports), ...pings].map((match) => rule(chain, ...to, match, accept));
+  return [portRange(ports), ...pings].map((match) => rule(chain, ...to, match, accept));
 }
 
 /** Every packet is judged, so a new rule also stops the flows that are open. */

@@ -1,7 +1,7 @@
 /**
  * egress: enforces `skein.policy.egress` for the tasks of this host (docs/adr/0025-egress.md).
  *
- * It owns the nft tables `skein-egress` of the host and of the ingress network, and the source checks at the ports of tasks
+ * It owns the nft table `skein-egress` of the host, and the source checks on docker_gwbridge for tasks
  * with an enforced rule. Without such a task or an audited one, none of these exists.
  */
 export { Egress } from './egress.ts';

@@ -1,7 +1,7 @@
 import { type NetworkNamespace, Nftables, supportedAttachment } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 
-/** Each feature of the kernel that the tables need. */
+/** Each feature of the kernel that the table needs. */
 const sample = `
 table inet skein-probe {
   set attempts { type ipv4_addr . fib_addrtype; flags timeout, dynamic; timeout 1s; }
@@ -9,9 +9,6 @@ table inet skein-probe {
     type filter hook prerouting priority 0;
     ct state new update @attempts { ip daddr . fib daddr type counter } reject with tcp reset
   }
-}
-table bridge skein-probe {
-  chain prerouting { type filter hook prerouting priority 0; }
 }`;
 
 /** Changes nothing. @returns why this host cannot enforce `skein.policy.egress`, or undefined if it can. */

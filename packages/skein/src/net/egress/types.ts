@@ -1,12 +1,10 @@
-import type { CountedAttempt, EgressConnection, PortProtocol, Rule } from '../../base/policy/index.ts';
+import type { CountedAttempt, EgressConnection, Rule } from '../../base/policy/index.ts';
 import type { OverlayContainer } from '../overlay/types.ts';
 
 /** A task of a service on this host. */
 export interface EgressTask {
   readonly service: string;
   readonly container: OverlayContainer;
-  /** Its ports in the routing mesh. */
-  readonly meshPorts: readonly { readonly protocol: PortProtocol; readonly publishedPort: number }[];
   /** It is on internal networks, and may connect to nothing outside, whatever its service's rule says. */
   readonly onlyAnswers?: boolean;
 }

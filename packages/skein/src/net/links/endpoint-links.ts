@@ -82,7 +82,8 @@ function attachPort(outside: RouteSocket, plan: PortPlan): void {
   if (bridge === undefined || port === undefined)
     throw new Error(`link ${plan.portName} or ${plan.bridge} has disappeared`);
   const lacksHairpin = plan.port.hairpin === true && port.bridgePort?.hairpin !== true;
-  if (port.master !== bridge.index || !port.up || port.alias !== plan.alias || lacksHairpin) {
+  const learns = plan.port.learning === false && port.bridgePort?.learning !== false;
+  if (port.master !== bridge.index || !port.up || port.alias !== plan.alias || lacksHairpin || learns) {
     outside.links.set(port.index, { master: bridge.index, alias: plan.alias });
     outside.links.set(port.index, { bridgePort: plan.port, up: true });
   }

@@ -20,9 +20,10 @@ export function fingerprint(objects: readonly NftObject[]): string {
       lines.push(JSON.stringify(['map', name, type, map]));
       elements.set(name, [...(elements.get(name) ?? []), ...elem]);
     } else if ('set' in object) {
-      const { name, type, timeout, elem } = object.set;
+      const { name, type, timeout, elem = [] } = object.set;
+      lines.push(JSON.stringify(['set', name, type, timeout]));
       // Packets add the elements of a set with a timeout.
-      lines.push(JSON.stringify(['set', name, type, timeout, timeout === undefined ? elem : []]));
+      if (timeout === undefined) elements.set(name, [...(elements.get(name) ?? []), ...elem]);
     } else if ('element' in object) {
       const { name, elem } = object.element;
       elements.set(name, [...(elements.get(name) ?? []), ...elem]);

@@ -100,7 +100,7 @@ class Driver implements OverlayDriver {
     this.#tables = new TableWatch(logger);
     const namespace = options.hostNamespace ?? NetworkNamespace.current();
     const state = new OverlayState(stateDirectory, logger);
-    const { fastPath = 'auto', cachesFlows = false } = options;
+    const { fastPath = 'auto', cachesFlows = false, adoptionGraceMs: graceMs = defaultAdoptionGraceMs } = options;
     const tables = this.#tables;
     const repairing = { links: options.links, inTurn: (check: () => Promise<void>) => this.#checkInTurn(check) };
     this.#host = openOverlayHost({
@@ -111,6 +111,7 @@ class Driver implements OverlayDriver {
       fastPath,
       cachesFlows,
       tables,
+      graceMs,
       logger,
     });
     this.#ownsFirewall = options.hostFirewall === undefined;
@@ -120,7 +121,7 @@ class Driver implements OverlayDriver {
     this.#gateway = new Gateway(this.#host.namespace, this.#host.state, this.#hostFirewall, options);
     this.#nameservers = options.nameservers;
     this.#tables.keep(this.#gateway.firewall, `of ${gatewayBridgeName}`);
-    this.#networks = new LocalNetworks(this.#host, events, options.adoptionGraceMs ?? defaultAdoptionGraceMs);
+    this.#networks = new LocalNetworks(this.#host, events, graceMs);
     this.#containers = new OverlayContainers(this.#host, this.#networks, this.#gateway);
     this.#resync = setInterval(() => this.#resynchronize(), options.resyncIntervalMs ?? resyncIntervalMs);
     this.#resync.unref();
@@ -137,7 +138,7 @@ class Driver implements OverlayDriver {
   async adopt(containerIds: ReadonlySet<string>, members: ReadonlyMap<string, Member> = new Map()): Promise<void> {
     await this.#queue.run(async () => {
       await this.#host.enforcement.whileAdopting(() => this.#containers.adopt(containerIds, members));
-      for (const guard of this.#networks.guards()) guard.enforceOrLog();
+      this.#networks.enforce();
     });
   }
 
@@ -146,6 +147,10 @@ class Driver implements OverlayDriver {
       this.#host.enforcement.rules = rules;
       return enforceAll(this.#networks.guards());
     });
+  }
+
+  setNodes(addresses: readonly string[]): void {
+    this.#host.members.setNodes(addresses);
   }
 
   takeVerdicts(): VerdictCount[] {
@@ -312,6 +317,7 @@ class Driver implements OverlayDriver {
     this.#host.fastPath[Symbol.dispose]();
     this.#tables[Symbol.dispose]();
     this.#host.encryption[Symbol.dispose]();
+    this.#host.members[Symbol.dispose]();
     this.#host.underlay[Symbol.dispose]();
     this.#gateway[Symbol.dispose]();
     if (this.#ownsFirewall) this.#hostFirewall[Symbol.dispose]();

@@ -50,9 +50,10 @@ export class KeeperOverlay {
     cpSync(stateDirectory, copyDirectory, { recursive: true });
     const state = new OverlayState(copyDirectory, options.logger);
     const tables = new TableWatch(options.logger);
-    this.#host = openOverlayHost({ ...options, namespace: NetworkNamespace.current(), state, tables });
     // Its gossip may be cut off, for example by new keys. So a missing record never proves that a peer is gone.
-    this.#networks = new LocalNetworks(this.#host, new EventBus(), longestTimeoutMs);
+    const graceMs = longestTimeoutMs;
+    this.#host = openOverlayHost({ ...options, namespace: NetworkNamespace.current(), state, tables, graceMs });
+    this.#networks = new LocalNetworks(this.#host, new EventBus(), graceMs);
     this.#containers = [...state.containers.all().values()].filter(({ endpoints }) => endpoints.length > 0);
   }
 
@@ -81,7 +82,7 @@ export class KeeperOverlay {
         });
       }
     });
-    for (const guard of this.#networks.guards()) guard.enforceOrLog();
+    this.#networks.enforce();
     encryption.setKeys(keys);
   }
 

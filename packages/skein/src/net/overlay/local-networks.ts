@@ -116,6 +116,7 @@ export class LocalNetworks {
    * @returns these failures.
    */
   async join(attachment: ClusterAttachment): Promise<string[]> {
+    this.#host.members.follow(attachment);
     this.#connect(attachment);
     if (!attachment.isResumed) this.#confirmLater();
     const failures: string[] = [];
@@ -167,6 +168,7 @@ export class LocalNetworks {
     const exchange = this.#cluster?.exchange;
     this.#cluster = undefined;
     clearTimeout(this.#confirmation);
+    this.#host.members.follow(undefined);
     this.#loadBalancers = undefined;
     for (const overlay of this.#networks.values()) {
       try {
@@ -212,12 +214,23 @@ export class LocalNetworks {
     this.#publishEvent('connect', network, { container: containerId });
   }
 
-  /** On a guarded network, packets from an unknown address are dropped. So a container waits until its record has spread. */
+  /**
+   * Lets a container wait until its record has spread, if its packets would be dropped without it. They are on a guarded
+   * network, and from a VTEP that the other hosts know only by records.
+   */
   async spread({ network, stored }: PlacedEndpoint): Promise<void> {
     const overlay = this.#networks.get(network.id);
-    if (!overlay?.guard.isGuarded) return;
-    await this.#cluster?.exchange.spread(network.id, stored.id);
+    if (overlay === undefined || this.#cluster === undefined) return;
+    const { attachment, exchange } = this.#cluster;
+    const isNewVtep = overlay.endpoints.size === 1 && publishedVtep(attachment) !== attachment.gossip.address.host;
+    if (!overlay.guard.isGuarded && !isNewVtep) return;
+    await exchange.spread(network.id, stored.id);
     overlay.tables.flush();
+  }
+
+  /** Call it when all endpoints of an earlier daemon are known. Failures are logged. */
+  enforce(): void {
+    for (const overlay of this.#networks.values()) overlay.enforceOrLog();
   }
 
   guards(): NetworkGuard[] {
@@ -242,6 +255,7 @@ export class LocalNetworks {
 
   /** Compares the kernel's rows with the peer records soon. */
   resynchronize(): void {
+    this.#host.members.resynchronize();
     for (const overlay of this.#networks.values()) overlay.tables.rebuild();
   }
 

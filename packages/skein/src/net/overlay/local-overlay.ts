@@ -20,8 +20,9 @@ import { carriesBroadcast } from './broadcast/index.ts';
 import { newEndpoint, renewEndpoint } from './container-plan.ts';
 import { defaultLargestSegment, usesLargeSegments } from './fast-path/index.ts';
 import { type GuardedEndpoint, NetworkGuard } from './guard/index.ts';
+import { IngressFilter } from './ingress/ingress-filter.ts';
 import { NetworkLinks } from './network-links.ts';
-import type { OverlayHost } from './overlay-host.ts';
+import { type OverlayHost, orLog } from './overlay-host.ts';
 import { RecentCheck } from './recent-check.ts';
 import type { StoredEndpoint, StoredNetwork } from './state.ts';
 import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
@@ -56,6 +57,8 @@ export class LocalOverlay {
   readonly #ports = new Map<string, string>();
   readonly #host: OverlayHost;
   readonly #links: NetworkLinks;
+  /** Only on the ingress network. */
+  readonly #ingress: IngressFilter | undefined;
   readonly #namespaceName: string;
   /** `#tunnel` may override its encryption. */
   #network: OverlayNetwork;
@@ -76,6 +79,7 @@ export class LocalOverlay {
     this.#loadBalancer = stored.loadBalancer;
     this.#namespaceName = networkNamespaceName(stored.network.id);
     this.#links = new NetworkLinks(host, stored.network, () => this.#restore());
+    this.#ingress = stored.network.ingress ? new IngressFilter(host, this.#namespaceName) : undefined;
     this.tables = new ForwardingTables(host, adopted, this.#tunnel, () => ({
       network: this.network,
       tunnel: this.#tunnel,
@@ -116,6 +120,7 @@ export class LocalOverlay {
     const loadBalancer = stored.loadBalancer && renewEndpoint(stored.loadBalancer);
     const overlay = new LocalOverlay(host, { ...stored, loadBalancer }, true);
     try {
+      host.members.adopt(overlay.tables.presentVteps());
       await overlay.ensure(overlay.#tunnel);
       if (overlay.#loadBalancer !== undefined) overlay.#ensureLoadBalancer(overlay.#loadBalancer);
     } catch (error) {
@@ -205,7 +210,10 @@ export class LocalOverlay {
       port: containerPort,
       routes: subnetRoutes(this.network, endpoint),
       takesMulticast: carriesBroadcast(this.network),
-      beforeUp: () => this.guard.enforce(),
+      beforeUp: () => {
+        this.guard.enforce();
+        if (owner !== ingressSandboxId && owner !== loadBalancerOwner) this.#ingress?.add(endpoint);
+      },
     };
     ensureEndpoint(container, overlay, plan);
     this.#links.keepPort(plan, owner === loadBalancerOwner ? () => this.#ensureLoadBalancer(endpoint) : undefined);
@@ -220,6 +228,13 @@ export class LocalOverlay {
     if (!this.#host.namespaces.has(this.#namespaceName)) return;
     using overlay = this.#host.namespaces.open(this.#namespaceName);
     removeEndpoint(overlay, endpoint.portName);
+    this.#ingress?.delete(endpoint.portName);
+  }
+
+  /** Applies the rules that have to know all endpoints of this host. Failures are logged. */
+  enforceOrLog(): void {
+    this.guard.enforceOrLog();
+    orLog(this.#host, {}, 'cannot filter the ingress network', () => this.#ingress?.apply());
   }
 
   /** Gives the load balancer this address (CIDR) in a namespace of its own. undefined removes it. */
@@ -249,6 +264,7 @@ export class LocalOverlay {
     }
     this.#host.namespaces.delete(this.#namespaceName);
     this.#host.encryption.forget(this.network.id);
+    this.#host.members.forget(this.network.id);
     this.#host.state.networks.delete(this.network.id);
   }
 
@@ -257,6 +273,7 @@ export class LocalOverlay {
     this.#isClosed = true;
     this.tables.close();
     this.guard.close();
+    this.#ingress?.close();
     this.#links[Symbol.dispose]();
   }
 
@@ -284,10 +301,11 @@ export class LocalOverlay {
 
   /** @returns whether a tunnel was created. */
   async #make(network: OverlayNetwork): Promise<boolean> {
-    const { encryption, underlay, namespaces } = this.#host;
+    const { encryption, members, underlay, namespaces } = this.#host;
     const ends = this.#tunnel;
     const isProtected = espStage(network, ends) !== 'off' && plainEnds(ends).length > 0;
     if (isProtected) encryption.protect(network, ends);
+    members.protect(network, ends, { keepsPorts: true });
     using overlay = namespaces.ensure(this.#namespaceName);
     const planned = (end: TunnelEnd) => {
       const namespace = underlay.namespaceOf(end);
@@ -305,6 +323,7 @@ export class LocalOverlay {
     this.#links.keepDevices(network, this.#mtu);
     // Only now: a device outside of WireGuard would accept plaintext without the rules.
     if (!isProtected) encryption.forget(network.id);
+    members.protect(network, ends, { keepsPorts: false });
     return hasNewTunnel;
   }
 

@@ -107,6 +107,7 @@ export class OverlayContainers {
     }
     this.#removeUnknownNamespaces();
     this.#host.encryption.retain(this.#networks.ids());
+    this.#host.members.retain(this.#networks.ids());
   }
 
   /** Gives all endpoints the MTU that their networks have now. @returns the failures, which are logged. */

@@ -5,6 +5,7 @@ import type { TableWatch } from '../nftables/index.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPath, type FastPathMode, openFastPath } from './fast-path/index.ts';
 import { Enforcement } from './guard/index.ts';
+import { MemberFilter } from './members/member-filter.ts';
 import type { OverlayState } from './state.ts';
 import { Underlay } from './wireguard/underlay.ts';
 
@@ -20,7 +21,9 @@ export interface OverlayHost {
   readonly fastPath: FastPath;
   readonly enforcement: Enforcement;
   readonly encryption: Encryption;
+  readonly members: MemberFilter;
   readonly underlay: Underlay;
+  readonly tables: TableWatch;
   /** Repairs of rows that other programs changed. Labs pause them, so that a fault stays. */
   readonly repairs: { isPaused: boolean };
   readonly links?: LinkWatch | undefined;
@@ -29,8 +32,8 @@ export interface OverlayHost {
 }
 
 export function openOverlayHost(
-  parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger' | 'links' | 'inTurn'> &
-    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; cachesFlows?: boolean; tables: TableWatch }>,
+  parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger' | 'links' | 'inTurn' | 'tables'> &
+    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; cachesFlows?: boolean; graceMs: number }>,
 ): OverlayHost {
   const { namespace, namespaceDirectory, state, fastPath, tables, logger, links, inTurn } = parts;
   return {
@@ -38,6 +41,8 @@ export function openOverlayHost(
     fastPath: openFastPath(namespace, fastPath, logger, undefined, parts.cachesFlows),
     enforcement: new Enforcement(fastPath === 'clsact' ? 'clsact' : undefined),
     encryption: new Encryption(namespace, state, tables, logger),
+    members: new MemberFilter(parts),
+    tables,
     underlay: new Underlay(namespace, namespaceDirectory, logger),
     namespaces: new NamespaceDirectory(namespaceDirectory, isNetworkNamespaceName),
     state,

@@ -6,7 +6,7 @@ import { lstatSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NetworkDB, TableChange } from '@skein/gossip';
+import { formatAddress, type NetworkDB, type TableChange } from '@skein/gossip';
 import { type Family, NetworkNamespace, parseAddress, parseMac, RouteSocket, udpSocketIn } from '@skein/netlink';
 import { EventBus, newHexId, silentLogger } from '../../base/index.ts';
 import { macOfAddress, NamespaceDirectory } from '../links/index.ts';
@@ -17,6 +17,8 @@ import type { EndpointSpec, OverlayContainer, OverlayContainerSpec, OverlayDrive
 /** The gossip of one test. Changes reach all hosts on the network immediately. */
 export class TestGossip {
   readonly nodes: TestNode[] = [];
+  /** The nodes that `lose` has found unreachable. */
+  readonly failed: TestNode[] = [];
   readonly entries = new Map<string, { owner: TestNode; value: Uint8Array }>();
 
   node(name: string, address: string): TestNode {
@@ -32,6 +34,7 @@ export class TestGossip {
   /** Removes a node that was lost or has left. The others lose its entries. */
   lose(node: TestNode, reason: 'unreachable' | 'left'): void {
     this.nodes.splice(this.nodes.indexOf(node), 1);
+    if (reason === 'unreachable') this.failed.push(node);
     for (const [path, entry] of this.entries) {
       if (entry.owner !== node) continue;
       this.entries.delete(path);
@@ -51,6 +54,7 @@ export class TestNode {
   readonly address: { readonly host: string; readonly port: number };
   readonly joined = new Set<string>();
   readonly #gossip: TestGossip;
+  readonly #senderListeners = new Set<(name: string, host: string) => void>();
   readonly #handlers = new Set<{ table: string | undefined; handler: (change: TableChange) => void }>();
 
   constructor(gossip: TestGossip, name: string, address: string) {
@@ -68,6 +72,11 @@ export class TestNode {
 
   async joinNetwork(networkId: string): Promise<void> {
     this.joined.add(networkId);
+    // The first synchronization.
+    for (const other of this.#gossip.nodes.filter((node) => node !== this && node.joined.has(networkId))) {
+      for (const listener of other.#senderListeners) listener(this.nodeName, this.address.host);
+      for (const listener of this.#senderListeners) listener(other.nodeName, other.address.host);
+    }
     for (const [path, { owner, value }] of this.#gossip.entries) {
       if (path.startsWith(`${networkId}/`))
         this.receive({ type: 'create', ...split(path), value, owner: owner.nodeName });
@@ -112,18 +121,26 @@ export class TestNode {
     return () => this.#handlers.delete(watcher);
   }
 
+  onSender(listener: (name: string, host: string) => void): () => void {
+    this.#senderListeners.add(listener);
+    return () => this.#senderListeners.delete(listener);
+  }
+
   networkPeers(networkId: string): string[] {
     const others = this.#gossip.nodes.filter((node) => node !== this && node.joined.has(networkId));
     return others.map(({ nodeName }) => nodeName);
   }
 
-  peers(): { name: string; address: string; state: 'alive'; meta: string }[] {
-    return this.#gossip.nodes.map(({ nodeName, address, meta }) => ({
-      meta,
-      name: nodeName,
-      address: `${address.host}:7946`,
-      state: 'alive',
-    }));
+  peers(): { name: string; address: string; state: 'alive' | 'failed'; meta: string }[] {
+    const { nodes, failed } = this.#gossip;
+    return [...nodes, ...failed]
+      .filter((node) => node !== this)
+      .map((node) => ({
+        meta: node.meta,
+        name: node.nodeName,
+        address: formatAddress(node.address),
+        state: failed.includes(node) ? 'failed' : 'alive',
+      }));
   }
 
   receive(change: TableChange): void {

@@ -8,7 +8,6 @@ import { noRules } from '../../base/policy/index.ts';
 import { createLoadBalancer } from '../balancer/index.ts';
 import { localDiscovery } from '../discovery/testing.ts';
 import { Egress } from '../egress/index.ts';
-import { networkNamespaceName } from '../links/index.ts';
 import { NodeNetworks } from '../local/index.ts';
 import { type TestHost, TestUnderlay, testNetwork } from '../overlay/testing.ts';
 import { ContainerNetwork } from './container-network.ts';
@@ -51,7 +50,6 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
   const nodeNetworks = parts.use(
     new NodeNetworks({ host: namespace, hostFirewall, stateDirectory, defaultId, events, logger }),
   );
-  const networkNamespace = (id: string) => join(host.namespaceDirectory, networkNamespaceName(id));
   const network = new ContainerNetwork({
     stateDirectory: join(host.stateDirectory, 'containers'),
     host: namespace,
@@ -60,7 +58,7 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
     nodeNetworks,
     discovery: parts.use(localDiscovery(namespace)),
     balancer: parts.use(createLoadBalancer({ logger, hostNamespace: namespace })),
-    egress: parts.use(new Egress({ host: namespace, networkNamespace, logger })),
+    egress: parts.use(new Egress({ host: namespace, logger })),
     hostResolver: () => ({ nameservers: [], search: [], options: [] }),
     logger,
   });

@@ -511,7 +511,7 @@ export class ContainerNetwork implements Disposable {
       if (!service || !container) return [];
       // A task that an earlier release started has no gateway.
       const onlyAnswers = container.gateway !== undefined && this.#topology.onlyAnswers(spec);
-      return { service: service.name, container, meshPorts: service.ingressPorts, onlyAnswers };
+      return { service: service.name, container, onlyAnswers };
     });
   }
 

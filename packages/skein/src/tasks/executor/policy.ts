@@ -18,6 +18,8 @@ export interface NodePolicyOptions {
   readonly file: string;
   /** Resolves when the rules are in force. If it rejects, containers that need them must fail to connect. */
   readonly enforce: (rules: RuleSet) => Promise<void>;
+  /** Gets the addresses of all nodes with each message of a manager. */
+  readonly setNodes?: (addresses: readonly string[]) => void;
   readonly logger: Logger;
 }
 
@@ -53,6 +55,7 @@ export class NodePolicy {
   receive(source: RuleSource | undefined): Promise<void> {
     return this.#queue.run(async () => {
       const rules = source === undefined ? (this.#rules ?? noRules) : compileRules(source);
+      if (source !== undefined) this.#options.setNodes?.(source.nodeAddresses);
       const isNew = rules.version !== this.#rules?.version;
       if (isNew) await this.#enforce(rules);
       if (source !== undefined && (isNew || this.#manager === 'unheard')) await this.#save(rules, source);

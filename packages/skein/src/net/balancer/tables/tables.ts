@@ -289,7 +289,12 @@ export function entranceTable(
   const base = new BaseBuilder(table)
     .dispatch(portsMap, portKeyType)
     .dispatch(returningMap, addressType[family])
-    .chain('prerouting', translation('prerouting'), [toThisHost, dispatchByPort(portsMap)])
+    // A task on the ingress network would reach ports that are published only on other addresses.
+    .chain('prerouting', translation('prerouting'), [
+      incomingOther(ingressInterface),
+      toThisHost,
+      dispatchByPort(portsMap),
+    ])
     .chain('forward', { type: 'filter', hook: 'forward', prio: priority.filter }, [isTranslated, accept], [drop])
     // Ports without tasks. A refused packet starts no tracked flow, so that the next one can reach a new task.
     .chain(

@@ -5,13 +5,12 @@
 import { type Family, type NetworkNamespace, Nftables, type NftObject, type NftStatement } from '@skein/netlink';
 import type { TableShape } from '../../nftables/index.ts';
 import { accept, drop, equals, header, priority, TableBuilder } from '../../nftables/statements.ts';
+import { vniField } from '../vxlan/ends.ts';
 import { requestId } from './associations.ts';
 
 const table = { family: 'inet', name: 'skein-encryption' } as const;
 const builder = new TableBuilder(table.family, table.name);
 const inTable = { family: 'inet', table: table.name } as const;
-/** Position of the VNI after the start of the UDP header, in bits (RFC 7348 section 5). */
-const vniField = { base: 'th', offset: 96, len: 24 } as const;
 export const sendersSet = 'plaintext-senders';
 /** Hosts that sent unencrypted packets are remembered for this long. */
 const rememberedSeconds = 600;
@@ -34,7 +33,7 @@ export const encryptionTable: TableShape<EncryptedTunnels> = {
     const remember = { set: { op: 'update', elem: source, set: `@${sendersSet}` } };
     const isFromNode = equals({ ipsec: { key: 'reqid', dir: 'in', spnum: 0 } }, requestId);
     const rule = (chain: string, vni: number, ...expr: NftStatement[]): NftObject => ({
-      rule: { ...inTable, chain, expr: [header('udp', 'dport', port), equals({ payload: vniField }, vni), ...expr] },
+      rule: { ...inTable, chain, expr: [header('udp', 'dport', port), equals(vniField, vni), ...expr] },
     });
     return [
       {

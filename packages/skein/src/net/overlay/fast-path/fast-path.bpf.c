@@ -229,7 +229,7 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	u32 destination = frame->ip.destination;
 	u8 protocol = frame->ip.protocol, congestion = frame->ip.service & ECN_MASK;
 	if (here->mesh_until) {
-		/* A task's SYN stays on the bridge, whose rules decide whether it may connect (egress/ingress-table.ts). */
+		/* A task's SYN stays on the bridge, whose rules drop it (ingress/table.ts). */
 		if (!is_for_mesh(packet, protocol, sizeof(*frame), us->opens_mesh && own->is_entrance) ||
 		    roughly_now() > here->mesh_until)
 			return NEXT;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { decodeFrame, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
+import { connectTcpIn, decodeFrame, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
 import { ingressSandboxId, networkNamespaceName } from '../../links/index.ts';
 import { reaches } from '../../links/testing.ts';
@@ -36,7 +36,8 @@ for (const mode of ['auto', 'clsact'] as const)
     await using underlay = new TestUnderlay(`mesh-${mode}`, 1500, mode);
     const [left, right] = [await underlay.addHost(), await underlay.addHost()];
     const network = testNetwork(62, { ingress: true });
-    const entrance = (await left.driver.attach(testContainer('ee', 2, [network]))).networkNamespace;
+    const spec = { ...testContainer('ee', 2, [network]), containerId: ingressSandboxId };
+    const entrance = (await left.driver.attach(spec)).networkNamespace;
     const near = (await left.driver.attach(testContainer('aa', 3, [network]))).networkNamespace;
     const far = (await right.driver.attach(testContainer('bb', 4, [network]))).networkNamespace;
     ip(entrance, `address add ${client} dev lo`);
@@ -84,7 +85,7 @@ for (const mode of ['auto', 'clsact'] as const)
     await using afterwards = new AsyncDisposableStack();
     afterwards.defer(async () => {
       left.driver = underlay.driverFor(left);
-      await left.driver.adopt(new Set(['ee', 'aa'].map((id) => id.padEnd(64, '0'))));
+      await left.driver.adopt(new Set([ingressSandboxId, 'aa'.padEnd(64, '0')]));
     });
     assert.equal(await framesAt(here, 'vxlan0', toFar), slow);
     // Without a daemon, the kernel ends the lease on its own.
@@ -98,7 +99,7 @@ for (const mode of ['auto', 'clsact'] as const)
     }
   });
 
-test('with the flow cache, the SYN of an entrance skips the bridge too, but not that of a task', async () => {
+test('with the flow cache, the SYN of an entrance skips the bridge too, and that of a task ends there', async () => {
   await using underlay = new TestUnderlay('mesh-syn', 1500, 'auto');
   const network = testNetwork(63, { ingress: true });
   const addHost = async (cachesFlows: boolean, container: ReturnType<typeof testContainer>) => {
@@ -117,7 +118,6 @@ test('with the flow cache, the SYN of an entrance skips the bridge too, but not 
     [cached, task, '10.77.63.4', [], taken],
     [cached, uncached, '10.77.63.3', [], ['in SYN']],
     [uncached, task, '10.77.63.4', ['out SYN'], undefined],
-    [task, cached, '10.77.63.2', ['out SYN'], undefined],
   ] as const) {
     const synsAt = async (path: string) => {
       using overlay = NetworkNamespace.open(path);
@@ -130,6 +130,8 @@ test('with the flow cache, the SYN of an entrance skips the bridge too, but not 
       return true;
     });
   }
+  using inside = NetworkNamespace.open(task.inside);
+  await assert.rejects(connectTcpIn(inside, { address: '10.77.63.2', port: 80, timeoutMs: 300 }), /ETIMEDOUT/);
   // The doctor warns about rules for the tunnels' port only if connections pass none.
   assert.deepEqual(cached.driver.inspect()[0]?.fastPathHosts?.toSorted(), [uncached.vtep, task.vtep]);
   assert.deepEqual(uncached.driver.inspect()[0]?.fastPathHosts, []);

@@ -4,7 +4,7 @@
  * so does this bridge (ADR 0010).
  */
 import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
-import { newHexId, SkeinError } from '../../../base/index.ts';
+import { ignoring, newHexId, SkeinError } from '../../../base/index.ts';
 import {
   containerInterfaceName,
   ensureEndpoint,
@@ -15,6 +15,7 @@ import {
   type LinkWatch,
   linkAlias,
   plainAddress,
+  plainAddresses,
   removeEndpoint,
 } from '../../links/index.ts';
 import type { HostFirewall, NodeNetworkCreate } from '../../local/index.ts';
@@ -173,17 +174,29 @@ export class Gateway implements Disposable {
       mtu: this.#mtu,
       alias: linkAlias('gateway', containerId),
       // With br_netfilter, a connection to the container's own published port returns through the same port.
-      port: { hairpin: true, isolated: bridgeSettings(this.#driverOptions).isolated && !isBridgeFiltered(this.#host) },
+      port: {
+        hairpin: true,
+        learning: false,
+        isolated: bridgeSettings(this.#driverOptions).isolated && !isBridgeFiltered(this.#host),
+      },
       gateway,
       ipv6Gateway: endpoint.ipv6Address && ipv6?.gateway,
     };
     ensureEndpoint(container, this.#host, plan);
+    // The host learns neither MACs nor neighbours here, or a container could claim another one's address and get its clients.
+    using route = RouteSocket.open(this.#host);
+    const index = route.links.get(gatewayBridgeName)?.index ?? 0;
+    for (const ip of plainAddresses(endpoint)) route.neighbours.replace({ index, ip, mac: endpoint.mac });
     this.#options.links?.host.keep(keptPort(() => RouteSocket.open(this.#host), plan));
   }
 
   detach(endpoint: StoredEndpoint): void {
     this.#options.links?.host.release(endpoint.portName);
     removeEndpoint(this.#host, endpoint.portName);
+    using route = RouteSocket.open(this.#host);
+    const index = route.links.get(gatewayBridgeName)?.index;
+    if (index === undefined) return;
+    for (const ip of plainAddresses(endpoint)) ignoring(['ENOENT'], () => route.neighbours.delete({ index, ip }));
   }
 
   /** Removes bridge, rules and state. Safe to repeat. */

@@ -44,10 +44,10 @@ export function peerOfRecord(
 ): Peer | undefined {
   const address = plainAddress(record.endpointIp);
   const mac = record.endpointMac.toLowerCase();
-  const vtep = canonical(record.tunnelEndpointIp);
+  const vtep = canonicalAddress(record.tunnelEndpointIp);
   if (!isIPv4(address) || !isUnicastMac(mac) || vtep === undefined) return undefined;
   const ipv6 = plainAddress(record.endpointIpv6 ?? '');
-  const ipv6Address = isIPv6(ipv6) ? canonical(ipv6) : undefined;
+  const ipv6Address = isIPv6(ipv6) ? canonicalAddress(ipv6) : undefined;
   const { takesLargeSegments, memberName: name, memberStack: stack = '', isStandalone: standalone = false } = record;
   return {
     address,
@@ -60,7 +60,7 @@ export function peerOfRecord(
 }
 
 /** @returns undefined for an invalid address or one with a zone, which has no meaning on another host. */
-function canonical(text: string): string | undefined {
+export function canonicalAddress(text: string): string | undefined {
   return isIP(text) !== 0 && !text.includes('%') ? normalizeAddress(text) : undefined;
 }
 
@@ -176,11 +176,11 @@ export class PeerTable {
     }
   }
 
-  /** Removes expired records. */
-  expire(now: number): void {
+  /** Removes expired records, and those of lost hosts that are no members any more. */
+  expire(now: number, isMember: (vtep: string) => boolean = () => true): void {
     for (const id of this.#expiring) {
-      const expires = this.#records.get(id)?.expires;
-      if (expires !== undefined && expires <= now) this.delete(id);
+      const known = this.#records.get(id);
+      if (known?.expires !== undefined && (known.expires <= now || !isMember(known.peer.vtep))) this.delete(id);
     }
   }
 

@@ -4,6 +4,9 @@ import type { EspStage, OverlayNetwork, TunnelEnd, TunnelEnds } from '../types.t
 /** Of all addresses inside WireGuard. A prefix for local use (RFC 4193): it exists only there, so it need not be unique. */
 export const wireguardPrefix = 'fd73:6b65:696e';
 
+/** The VNI for nft rules: its position after the start of the UDP header, in bits (RFC 7348 section 5). */
+export const vniField = { payload: { base: 'th', offset: 96, len: 24 } } as const;
+
 export const isInWireguard = ({ vtep }: Pick<TunnelEnd, 'vtep'>): boolean => vtep.startsWith(`${wireguardPrefix}:`);
 
 /** WireGuard encrypts all networks, so none needs ESP there. */

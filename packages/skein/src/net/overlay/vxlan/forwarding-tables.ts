@@ -111,6 +111,17 @@ export class ForwardingTables {
     };
   }
 
+  /** @returns the VTEPs in the kernel's rows, whoever wrote them. */
+  presentVteps(): string[] {
+    const { network } = this.#local();
+    const name = networkNamespaceName(network.id);
+    if (!this.#host.namespaces.has(name)) return [];
+    using overlay = this.#host.namespaces.open(name);
+    return network.subnets.flatMap((_, position) => [
+      ...(presentPeerRows(overlay, position)?.forwarding.values() ?? []),
+    ]);
+  }
+
   /** Forgets all peers after `keepMs`, except those that a new gossip announces again. */
   forgetPeersIn(keepMs: number): void {
     this.#peers.orphanAll(performance.now() + keepMs);
@@ -204,7 +215,8 @@ export class ForwardingTables {
     try {
       using overlay = this.#host.namespaces.open(networkNamespaceName(local.network.id));
       // While the gossip moves to another path, a missing record may be that of a host that has not moved yet.
-      if (this.#ends.spare === undefined) this.#peers.expire(performance.now());
+      if (this.#ends.spare === undefined)
+        this.#peers.expire(performance.now(), (vtep) => this.#host.members.isMember(vtep));
       if (this.#written === undefined) local.guard.distrust();
       // The guard comes first, so that it knows a new peer before a packet can be sent there.
       local.guard.enforceOrLog();

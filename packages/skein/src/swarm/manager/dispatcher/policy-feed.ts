@@ -55,11 +55,10 @@ export class PolicyFeed {
   #collect(tx: ReadTransaction): PolicyRules {
     this.#awaitsTasks = false;
     const services = this.#services(tx);
-    const hasEgress = tx.list('service').some((service) => rulesOf(service).egress !== undefined);
     return create(PolicyRulesSchema, {
       services,
       networks: this.#networks(tx, new Set(services.flatMap(({ networkIds }) => networkIds))),
-      nodeAddresses: hasEgress || this.#awaitsTasks ? tx.list('node').map(addressOf).filter(Boolean).sort() : [],
+      nodeAddresses: tx.list('node').map(addressOf).filter(Boolean).sort(),
     });
   }
 
