@@ -1952,8 +1952,11 @@ components:
                 type: array
                 items:
                   type: string
+              isOnDockerd:
+                description: It has a task on a node with dockerd.
+                type: boolean
               names:
-                description: All its names on each network, in the order in which its tasks search those.
+                description: All its names on each network, in the order in which dockerd searches those.
                 type: array
                 items:
                   type: object

@@ -83,6 +83,9 @@ export function hasFeature({ description }: DescribedNode, feature: Feature): bo
 }
 
 /** The name of a managed plugin may lack its tag. */
+export const runsSkein = ({ description }: DescribedNode): boolean =>
+  description?.engine?.plugins.some(({ type }) => type === pluginType) ?? false;
+
 export const hasPlugin = (plugins: readonly Plugin[], type: string, name: string): boolean =>
   plugins.some((plugin) => plugin.type === type && (plugin.name === name || plugin.name === `${name}:latest`));
 
@@ -103,8 +106,7 @@ export const wayToUpgrade = `upgrade all nodes to ${oldestRelease} first, or sto
 
 /** @returns why a node's release of Skein cannot share a swarm with this one. Undefined if it can, and for a dockerd. */
 export function releaseProblem({ description }: DescribedNode): string | undefined {
-  const { plugins = [], engineVersion = '' } = description?.engine ?? {};
-  if (!plugins.some(({ type }) => type === pluginType) || !engineVersion || !isOutdatedVersion(engineVersion))
-    return undefined;
+  const { engineVersion = '' } = description?.engine ?? {};
+  if (!runsSkein({ description }) || !engineVersion || !isOutdatedVersion(engineVersion)) return undefined;
   return `${description?.hostname} runs Skein ${engineVersion}, and this swarm needs ${oldestRelease} or later: install the current Skein there`;
 }

@@ -44,7 +44,7 @@ export function lastResort(own: readonly KeptRecord[], others: readonly Endpoint
   const isFree = (name: string): boolean => !taken.has(nameClaim(name));
   const records = new Map<string, EndpointRecord>();
   for (const { endpointId, record } of own) {
-    const { name, endpointIp, endpointIpv6 } = record;
+    const { name, endpointIp, endpointIpv6, stack } = record;
     if (!isFree(name)) continue;
     const [aliases, taskAliases] = [record.aliases.filter(isFree), record.taskAliases.filter(isFree)];
     const isReplaced = !record.serviceDisabled && serviceClaims(record).some((claim) => taken.has(claim));
@@ -54,7 +54,7 @@ export function lastResort(own: readonly KeptRecord[], others: readonly Endpoint
     if (!isReplaced) continue;
     // A disabled task keeps its connections, but has no names. The members of a database find each other by those.
     const key = createHash('sha256').update(endpointId).digest('hex');
-    records.set(key, create(EndpointRecordSchema, { name, endpointIp, endpointIpv6, taskAliases }));
+    records.set(key, create(EndpointRecordSchema, { name, endpointIp, endpointIpv6, taskAliases, stack }));
   }
   return records;
 }

@@ -23,7 +23,7 @@ export class ListedNames {
   }
 }
 
-function factsOf({ id, name, networks, expectsTask }: ListedService) {
+function factsOf({ id, name, networks, expectsTask, stack }: ListedService) {
   return networks
     .filter(({ isIngress }) => !isIngress)
     .map(({ id: networkId, virtualIps, aliases }) => {
@@ -31,7 +31,7 @@ function factsOf({ id, name, networks, expectsTask }: ListedService) {
       const endpointIpv6 = virtualIps.find((address) => address.includes(':'));
       // Like a standalone container at the virtual IP, it has no `tasks.` names.
       const rest = { serviceName: '', serviceId: '', virtualIp: '', taskAliases: [], serviceDisabled: false };
-      const record = { ...rest, name, aliases, endpointIp, endpointIpv6 };
+      const record = { ...rest, name, aliases, endpointIp, endpointIpv6, stack };
       // Of two services with one alias, the one that expects a task has it.
       return { kind: 'listed', id: `${id} ${networkId}`, networkId, record, isLost: !expectsTask } as const;
     });
@@ -39,7 +39,7 @@ function factsOf({ id, name, networks, expectsTask }: ListedService) {
 
 /**
  * @returns `names`, and a service's virtual IP for a name that no task has. It comes before the tasks on later networks, so
- * that the clients of `db` never reach another stack's `db` while their own restarts.
+ * that the name does not lead to another service while this one restarts.
  */
 export function withListedNames(names: Names, listed: Names): Names {
   return {

@@ -192,16 +192,3 @@ test("a link's alias and a network's alias work in NAME.NETWORK", () => {
   }
   assert.equal(found('db.example.com', [['db', 'db2']]), undefined);
 });
-
-test("on a shared network, a short name means the service of the container's own stack", () => {
-  const of = (serviceName: string, last: number, aliases: string[] = []): [string, string, NamedEndpoint] => [
-    'n1',
-    serviceName,
-    endpoint({ serviceName, aliases, virtualIp: `10.0.1.${last}`, endpointIp: `10.0.1.${last + 1}` }),
-  ];
-  const table = tableOf(of('Shop_db', 10), of('bank_db', 20, ['db', 'ledger']));
-  const found = ['db', 'DB.uber-net', 'tasks.db', 'bank_db', 'ledger', 'none'].map((name) =>
-    table.addresses(name, [{ ...uber, stack: 'Shop' }])?.join(),
-  );
-  assert.deepEqual(found, ['10.0.1.10', '10.0.1.10', '10.0.1.11', '10.0.1.20', '10.0.1.20', undefined]);
-});

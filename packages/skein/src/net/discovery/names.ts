@@ -17,14 +17,30 @@ export interface NamedEndpoint {
   readonly aliases: readonly string[];
   readonly taskAliases: readonly string[];
   readonly serviceDisabled: boolean;
+  /** Its stack or Compose project. Records of dockerd and of 0.5.0 have none. */
+  readonly stack?: string | undefined;
 }
 
 /** @returns only that part. */
 export function namesOf(record: NamedEndpoint): NamedEndpoint {
-  const { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled } = record;
+  const { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled, stack } = record;
   const { virtualIp, endpointIp, virtualIpv6, endpointIpv6 } = record;
   const addresses = { virtualIp, endpointIp, virtualIpv6, endpointIpv6 };
-  return { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled, ...addresses };
+  return { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled, ...addresses, ...(stack && { stack }) };
+}
+
+/**
+ * @returns the endpoint as each of its possible stacks sees it: its service `STACK_NAME` has the alias `NAME` there. If the
+ * record names no stack, that alias tells it.
+ */
+export function inStacks(record: NamedEndpoint): (NamedEndpoint & { readonly stack: string })[] {
+  const { stack: named, aliases } = record;
+  const full = record.serviceName || record.name;
+  const shortIn = (stack: string): string[] => (full.startsWith(`${stack}_`) ? [full.slice(stack.length + 1)] : []);
+  const prefixes = [...full.matchAll(/_/g)].map(({ index }) => full.slice(0, index));
+  const fits = (stack: string): boolean => aliases.length === 0 || aliases.includes(full.slice(stack.length + 1));
+  if (!named) return prefixes.filter(fits).map((stack) => ({ ...record, stack }));
+  return [{ ...record, stack: named, aliases: [...aliases, ...shortIn(named)] }];
 }
 
 /** A network that a container searches. */
@@ -33,7 +49,7 @@ export interface SearchedNetwork {
   readonly name: string;
   /** Stands for the name in `SERVICE.NETWORK`. */
   readonly alias?: string | undefined;
-  /** The container's stack, if its services have only their full names here. The container also finds them by the short ones. */
+  /** Limits the search to the endpoints of this stack. */
   readonly stack?: string | undefined;
 }
 
@@ -67,32 +83,37 @@ export class CountedValues {
 
 /** The names of some endpoints, and their addresses. */
 class NameIndex {
+  /** By `keyOf`. */
   readonly addressesByName = new CountedValues();
   readonly namesByAddress = new CountedValues();
 
   count(record: NamedEndpoint, count: 1 | -1): void {
     // A task that is shutting down has no names, so that it gets no new clients.
     if (record.serviceDisabled) return;
-    const add = (name: string, addresses: readonly string[]): void => {
-      if (name === '') return;
-      for (const address of addresses) this.addressesByName.add(canonical(name), address, count);
-    };
     const own = addressesOf(record.endpointIp, record.endpointIpv6);
-    for (const name of new Set([record.name, ...record.taskAliases])) add(name, own);
+    const virtual = record.serviceId === '' ? [] : addressesOf(record.virtualIp, record.virtualIpv6);
     for (const address of own) this.namesByAddress.add(address, record.name, count);
-    if (record.serviceId === '') {
-      for (const alias of record.aliases) add(alias, own);
-      return;
-    }
-    const virtual = addressesOf(record.virtualIp, record.virtualIpv6);
-    for (const name of [record.serviceName, ...record.aliases]) {
-      if (name === '') continue;
-      add(name, virtual.length > 0 ? virtual : own);
-      add(`${tasksPrefix}${name}`, own);
-    }
     for (const address of virtual) this.namesByAddress.add(address, record.serviceName, count);
+    for (const { stack, aliases } of [{ ...record, stack: '' }, ...inStacks(record)]) {
+      const add = (name: string, addresses: readonly string[]): void => {
+        if (name === '') return;
+        for (const address of addresses) this.addressesByName.add(keyOf(canonical(name), stack), address, count);
+      };
+      for (const name of new Set([record.name, ...record.taskAliases])) add(name, own);
+      if (record.serviceId === '') {
+        for (const alias of aliases) add(alias, own);
+        continue;
+      }
+      for (const name of [record.serviceName, ...aliases].filter(Boolean)) {
+        add(name, virtual.length > 0 ? virtual : own);
+        add(`${tasksPrefix}${name}`, own);
+      }
+    }
   }
 }
+
+/** @param stack '' for the names that all containers find. */
+const keyOf = (name: string, stack = ''): string => `${stack.length} ${stack} ${name}`;
 
 /** The names of one network. */
 class NetworkNames {
@@ -122,11 +143,12 @@ class NetworkNames {
     this.#records.delete(endpointId);
   }
 
-  addresses(name: string): readonly string[] | undefined {
-    const found = this.#present.addressesByName.get(name);
+  addresses(name: string, stack: string | undefined): readonly string[] | undefined {
+    const key = keyOf(name, stack);
+    const found = this.#present.addressesByName.get(key);
     if (found !== undefined) return found;
     // Others may have got the addresses meanwhile.
-    const left = this.#lost.addressesByName.get(name)?.filter((address) => !this.#present.namesByAddress.get(address));
+    const left = this.#lost.addressesByName.get(key)?.filter((address) => !this.#present.namesByAddress.get(address));
     return left?.length === 0 ? undefined : left;
   }
 
@@ -194,11 +216,7 @@ export class NameTable {
   }
 
   #addressesOn({ id, stack }: SearchedNetwork, name: string): readonly string[] | undefined {
-    const names = this.#networks.get(id);
-    if (stack === undefined) return names?.addresses(name);
-    const start = name.startsWith(tasksPrefix) ? tasksPrefix.length : 0;
-    const full = `${name.slice(0, start)}${stack.toLowerCase()}_${name.slice(start)}`;
-    return names?.addresses(full) ?? names?.addresses(name);
+    return this.#networks.get(id)?.addresses(name, stack);
   }
 
   /**

@@ -26,6 +26,7 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     endpointIp: endpoint.endpointIp,
     ...portsOf(endpoint),
     ...(balancing && { balancing: { prefer: balancing.prefer, place: balancing.place, sticky: balancing.isSticky } }),
+    stack: endpoint.stack ?? '',
     aliases: [...endpoint.aliases],
     taskAliases: [...endpoint.taskAliases],
     serviceDisabled: isDisabled,

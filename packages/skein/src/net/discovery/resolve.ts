@@ -9,6 +9,7 @@ import type { Names } from './names.ts';
 import { withOwnNames } from './own-names.ts';
 import { isOutsideName, type QueryHistory } from './query-history.ts';
 import type { Outcome } from './server.ts';
+import type { StackNames } from './stack-names.ts';
 import type { QueryResult, Resolver } from './types.ts';
 
 /** Shared by all containers of a host. */
@@ -26,6 +27,7 @@ export interface Sources {
 export interface Asker {
   readonly resolver: Resolver;
   readonly namespace: NetworkNamespace;
+  readonly stackNames: StackNames;
 }
 
 export function resolveQuery(
@@ -38,7 +40,7 @@ export function resolveQuery(
   const { containerId, networks, links, own, ndots = 0 } = asker.resolver;
   const reply = answerQuestion(
     query.question,
-    withListedNames(withOwnNames(names, own), listed),
+    asker.stackNames.within(withListedNames(withOwnNames(names, own), listed)),
     networks,
     undefined,
     links,

@@ -13,6 +13,8 @@ export interface Resolver {
   /** nsfs file of its network namespace. */
   readonly networkNamespace: string;
   readonly networks: readonly SearchedNetwork[];
+  /** Its stack or Compose project, whose names come first. */
+  readonly stack?: string | undefined;
   /** If it is a task: its own endpoints. */
   readonly own?: readonly PublishedEndpoint[];
   /** Names that only this container has for others (`--link`), and the networks on which those are found. */
@@ -80,6 +82,8 @@ export interface PublishedEndpoint {
     readonly scope?: PortScope | undefined;
   }[];
   readonly balancing?: TaskBalancing | undefined;
+  /** Its stack or Compose project. */
+  readonly stack?: string | undefined;
   /** Further names of the service. */
   readonly aliases: readonly string[];
   /** Names of this container only: short ID, hostname. */

@@ -18,7 +18,7 @@ import { defaultNetworkName, type FirewalldZone, type NodeNetworks } from '../lo
 import type { TableRepair } from '../nftables/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
-import { balancedClient, type Endpoint, isShared, publishedEndpoint } from './endpoint.ts';
+import { balancedClient, type Endpoint, publishedEndpoint } from './endpoint.ts';
 import { FormerAddresses } from './former-addresses.ts';
 import { type HostFilesOptions, hostNetworkFiles, isolatedFiles, resolverOf, sandboxFiles } from './host-files.ts';
 import { interfaceNames } from './interface-names.ts';
@@ -534,20 +534,16 @@ export class ContainerNetwork implements Disposable {
     const { spec } = record;
     const own = spec.settings.Dns ?? [];
     const inOrder = { ...record, spec: { ...spec, networks: this.#topology.sorted(spec, bySearchOrder) } };
-    // On a shared network, another stack may have the short name of one of the task's own services.
-    const endpoints = this.#topology
-      .endpoints(inOrder)
-      .filter(isChosen)
-      .sort((a, b) => Number(isShared(spec, a)) - Number(isShared(spec, b)));
+    const endpoints = this.#topology.endpoints(inOrder).filter(isChosen);
     const searched = (endpoint: Endpoint) => ({
       id: endpoint.networkId,
       name: endpoint.networkName,
       alias: endpoint.networkAlias,
-      ...(isShared(spec, endpoint) && { stack: spec.stack }),
     });
     return {
       containerId: spec.containerId,
       networkNamespace: this.#options.namespaces.path(spec.containerId),
+      stack: spec.stack,
       // As in Docker, containers on the default network find each other only by links.
       networks: endpoints.filter((endpoint) => !isDefaultNetwork(endpoint)).map(searched),
       links: { targets: new Map((spec.settings.Links ?? []).map(linkOf)), networks: endpoints.map(searched) },

@@ -28,7 +28,7 @@ export const onlyLeadsFromProxy = ({ service }: ContainerNetworkSpec, network: O
   skeinLabels.httpsNetwork.key in network.labels && service?.name !== proxyName;
 
 /** @returns whether the container belongs to a limited stack, and the network to others. */
-export const isShared = ({ service }: ContainerNetworkSpec, { networkId }: Endpoint): boolean =>
+const isShared = ({ service }: ContainerNetworkSpec, { networkId }: Endpoint): boolean =>
   service?.sharedNetworks?.includes(networkId) ?? false;
 
 /** @returns the names and addresses by which other containers find the endpoint. */
@@ -53,6 +53,7 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     endpointIpv6: endpoint.ipv6Address && plainAddress(endpoint.ipv6Address),
     ingressPorts: endpoint.isIngress ? (service?.ingressPorts ?? []) : [],
     balancing: service?.balancing && { ...service.balancing, place: node?.property(service.balancing.prefer) ?? '' },
+    ...(spec.stack && !endpoint.isIngress && { stack: spec.stack }),
     aliases: endpoint.aliases,
     taskAliases: [...new Set([containerId.slice(0, shortIdLength), ...chosenNames])],
     local: endpoint.isLocal,

@@ -64,7 +64,9 @@ export type ClusterFacts = {
     readonly name: string;
     /** Its further names on these networks. */
     readonly aliases: readonly string[];
-    /** All its names on each network, in the order in which its tasks search those. */
+    /** It has a task on a node with dockerd. */
+    readonly isOnDockerd?: boolean;
+    /** All its names on each network, in the order in which dockerd searches those. */
     readonly names?: readonly { readonly networkId: string; readonly names: readonly string[] }[];
     /** The stack that it belongs to, if any. */
     readonly stack?: string | undefined;

@@ -291,12 +291,13 @@ test("a name that leads to another stack's service is found, and one that nobody
   const service = (name: string, ...networks: string[]) => {
     const [stack, alias = ''] = name.split('_');
     const names = networks.map((networkId) => ({ networkId, names: [name, alias] }));
-    return { id: name, name, stack, aliases: [alias], networks, names };
+    return { id: name, name, stack, aliases: [alias], networks, names, isOnDockerd: true };
   };
   const subjects = (...services: ReturnType<typeof service>[]) =>
     reportOn([{ ...healthy, cluster: { ...cluster, services } }], ['names']).findings.map(({ subject }) => subject);
   const [app, stranger] = [service('shop_app', 'shared', 'shop'), service('blog_db', 'shared')];
   assert.deepEqual(subjects(app, service('shop_db', 'shop'), stranger), ['"db" leads to blog_db, not to shop_db']);
+  assert.deepEqual(subjects({ ...app, isOnDockerd: false }, service('shop_db', 'shop'), stranger), []);
   assert.deepEqual(subjects(app, service('shop_db', 'shared'), stranger), [
     '"db" leads to blog_db, and also to shop_db',
   ]);

@@ -1,9 +1,8 @@
 /** The manager's facts about the cluster. */
 
 import { Prefix } from '@skein/netlink';
-import { sharedNetworksOf } from '../../base/policy/index.ts';
-import { releaseProblem } from '../../base/swarmkit/features.ts';
-import type { Network, Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { releaseProblem, runsSkein } from '../../base/swarmkit/features.ts';
+import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type IPAMConfig,
@@ -65,6 +64,8 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       return { name: annotations?.name ?? '', priority: 0, isInternal: internal, gateways: 0, isOfSwarm: true };
     };
     const schedules = new Map(services.map((each) => [each.id, scheduleFacts(tx, each, Date.now())]));
+    const dockerds = new Set(nodes.flatMap((node) => (runsSkein(node) ? [] : node.id)));
+    const onDockerd = new Set(tasks.flatMap(({ nodeId, serviceId }) => (dockerds.has(nodeId) ? serviceId : [])));
     const webhookFailure = webhookOf(tx)?.failure;
     return {
       autolock: tx.list('cluster').some(({ spec }) => spec?.encryptionConfig?.autoLockManagers),
@@ -82,10 +83,8 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
         scopedPorts: endpoint?.scopedPorts.map((port) => scopeFacts(port, nodes)),
         name: spec?.annotations?.name ?? '',
         aliases: (spec?.task?.networks ?? []).flatMap(({ aliases }) => aliases),
-        names: sharedLast(
-          spec,
-          namesOfService(spec).sort((a, b) => bySearchOrder(rankOf(a), rankOf(b))),
-        ),
+        names: namesOfService(spec).sort((a, b) => bySearchOrder(rankOf(a), rankOf(b))),
+        ...(onDockerd.has(id) && { isOnDockerd: true }),
         virtualIps:
           endpoint?.virtualIps.map(({ networkId, addr }) => ({ networkId, address: plainAddress(addr) })) ?? [],
         stack: spec?.annotations?.labels['com.docker.stack.namespace'],
@@ -172,11 +171,4 @@ function rangeOf({ subnet, range: chosen, gateway }: IPAMConfig): { range: Prefi
   const [whole, range] = [Prefix.parse(subnet), Prefix.parse(chosen || subnet)];
   const reserved = [whole.network, whole.broadcast, gateway].filter((address) => address && range.contains(address));
   return { range, addresses: Number(range.size) - reserved.length };
-}
-
-/** A limited task searches its stack's own networks first. */
-function sharedLast<Item extends { networkId: string }>(spec: Service['spec'], items: Item[]): Item[] {
-  const isShared = ({ networkId }: Item): number =>
-    Number(sharedNetworksOf(spec?.annotations?.labels).includes(networkId));
-  return items.sort((a, b) => isShared(a) - isShared(b));
 }

@@ -40,7 +40,7 @@ export function sharedNameWarnings(tx: ReadTransaction, spec: ServiceSpec, befor
       .map((place) => {
         const [networkId = '', name] = place.split(' ');
         const network = tx.get('network', networkId)?.spec?.annotations?.name ?? networkId;
-        return `"${name}" means both ${own} and ${rival} on the network ${network}: clients there reach either one, unless they use these full names`;
+        return `"${name}" means both ${own} and ${rival} on the network ${network}: clients of other stacks reach either one, unless they use these full names`;
       });
   });
 }

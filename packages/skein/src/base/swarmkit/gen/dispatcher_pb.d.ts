@@ -834,6 +834,11 @@ export declare type ListedService = Message<"docker.swarmkit.v1.ListedService"> 
    * @generated from field: bool expects_task = 5;
    */
   expectsTask: boolean;
+
+  /**
+   * @generated from field: string stack = 6;
+   */
+  stack: string;
 };
 
 /**
@@ -852,7 +857,7 @@ export declare type ListedService_Network = Message<"docker.swarmkit.v1.ListedSe
   id: string;
 
   /**
-   * Plain addresses.
+   * Plain addresses. None with the endpoint mode dnsrr.
    *
    * @generated from field: repeated string virtual_ips = 2;
    */

@@ -154,6 +154,13 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: bool shows_virtual_ip = 1010;
    */
   showsVirtualIp: boolean;
+
+  /**
+   * Skein's own: the stack or Compose project. Its containers find this endpoint before others with the same name.
+   *
+   * @generated from field: string stack = 1011;
+   */
+  stack: string;
 };
 
 /**

@@ -7,6 +7,7 @@ import { QueryHistory } from '../query-history.ts';
 import type { ServerPorts } from '../redirect.ts';
 import { type Asker, resolveQuery } from '../resolve.ts';
 import { connectionSlots, DnsServer, type Handler } from '../server.ts';
+import { StackNames } from '../stack-names.ts';
 import type { QueryReport, Resolver } from '../types.ts';
 import { StartingView } from './starting-view.ts';
 import { type Change, type Fact, factKey, type NameServer } from './types.ts';
@@ -25,9 +26,8 @@ export interface Snapshot {
   readonly servers: readonly { readonly resolver: Resolver; readonly ports: ServerPorts }[];
 }
 
-interface Served {
+interface Served extends Asker {
   resolver: Resolver;
-  readonly namespace: NetworkNamespace;
   readonly server: DnsServer;
 }
 
@@ -64,6 +64,8 @@ export class HostServers implements NameServer, Disposable {
     const old = this.#facts.get(key);
     if (fact === undefined) this.#facts.delete(key);
     else this.#facts.set(key, fact);
+    if (fact && 'record' in fact)
+      for (const { stackNames } of this.#served.values()) stackNames.notice(fact.networkId, fact.record);
     const tables = { ready: this.#ready, listed: this.#listed };
     if (old?.kind === 'ready' || old?.kind === 'listed') tables[old.kind].delete(old.networkId, old.id);
     if (old?.kind === 'starting' && fact === undefined) this.#starting.delete(old.id);
@@ -93,12 +95,13 @@ export class HostServers implements NameServer, Disposable {
       if (wanted === undefined || (wanted.udp === ports.udp && wanted.tcp === ports.tcp)) return ports;
     }
     // Queries arrive as soon as the first socket is open.
-    const asker = { resolver, namespace };
+    const asker = { resolver, namespace, stackNames: current?.stackNames ?? new StackNames(resolver.stack ?? '') };
     const server = await DnsServer.listen(namespace, wanted, {
       handler: (...query) => this.#handle(asker, ...query),
       connectionSlots: this.#connectionSlots,
       logger: this.#options.logger,
     });
+    for (const fact of this.#facts.values()) if ('record' in fact) asker.stackNames.notice(fact.networkId, fact.record);
     this.#close(containerId);
     this.#served.set(containerId, Object.assign(asker, { server }));
     opened.move();

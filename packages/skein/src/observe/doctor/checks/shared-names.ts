@@ -1,4 +1,4 @@
-/** A stack's services call each other by short names, which a service of another stack may have, too. */
+/** A stack's services call each other by short names, which another stack may have, too. dockerd does not prefer the own one. */
 import type { ClusterFacts } from '../facts.ts';
 import { findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
@@ -7,7 +7,11 @@ import type { View } from '../view.ts';
 type Service = ClusterFacts['services'][number];
 
 const leadsElsewhere = findingKind(
-  { name: 'name-of-other-stack', check: 'names', reports: 'a name that leads to a service of another stack' },
+  {
+    name: 'name-of-other-stack',
+    check: 'names',
+    reports: 'on dockerd, a name that leads to a service of another stack',
+  },
   (
     { client, meant, stranger }: Record<'client' | 'meant' | 'stranger', Service>,
     name: string,
@@ -16,7 +20,7 @@ const leadsElsewhere = findingKind(
   ) => ({
     severity: 'warn',
     subject: `"${name}" leads to ${stranger.name}, ${isMixed ? 'and also' : 'not'} to ${meant.name}`,
-    affects: `${client.name}, if it uses that name`,
+    affects: `the tasks of ${client.name} on nodes with dockerd, if they use that name`,
     because: isMixed
       ? `both have the name on the network ${network}`
       : `${stranger.name} has the name on the network ${network}, which is searched first`,
@@ -34,7 +38,8 @@ export function checkSharedNames(view: View): Finding[] {
   const owners = Map.groupBy(named, ({ networkId, name }) => `${networkId} ${name}`);
   const byStack = Map.groupBy(named, ({ service }) => service.stack);
   const findings = new Map<string, Finding>();
-  for (const client of services.filter(({ stack, name }) => stack !== undefined && !view.skips(name, 'names'))) {
+  const clients = services.filter(({ stack, isOnDockerd }) => stack !== undefined && isOnDockerd);
+  for (const client of clients.filter(({ name }) => !view.skips(name, 'names'))) {
     for (const { service: meant, networkId: home, name } of byStack.get(client.stack) ?? []) {
       if (meant === client || !client.networks.includes(home)) continue;
       const first = client.names?.find(({ networkId }) => owners.has(`${networkId} ${name}`))?.networkId;

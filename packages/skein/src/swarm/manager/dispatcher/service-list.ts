@@ -2,6 +2,7 @@
 
 import { create, equals } from '@bufbuild/protobuf';
 import { defaultWaitMs, parseWait, skeinLabels } from '../../../base/labels/index.ts';
+import { stackLabel } from '../../../base/policy/index.ts';
 import {
   type ListedService,
   ListedServiceSchema,
@@ -83,12 +84,13 @@ function listed(tx: ReadTransaction, service: Service): ListedService {
   const wanted = parseWait(labelsOf(service)[skeinLabels.wait.key] ?? '');
   const waitMs = isJob(service) ? 0 : (wanted ?? defaultWaitMs);
   const virtualIps = Map.groupBy(service.endpoint?.virtualIps ?? [], ({ networkId }) => networkId);
-  const networks = [...virtualIps].map(([id, own]) => {
+  const networkIds = new Set([...virtualIps.keys(), ...attachmentConfigs(service.spec).map(({ target }) => target)]);
+  const networks = [...networkIds].map((id) => {
     const isIngress = tx.get('network', id)?.spec?.ingress ?? false;
     return {
       id,
       isIngress,
-      virtualIps: own.map(({ addr }) => addr.split('/')[0] ?? ''),
+      virtualIps: (virtualIps.get(id) ?? []).map(({ addr }) => addr.split('/')[0] ?? ''),
       aliases: attachmentConfigs(service.spec).flatMap(({ target, aliases }) =>
         target === id ? aliasesOn(id, aliases, service.spec?.annotations) : [],
       ),
@@ -97,7 +99,7 @@ function listed(tx: ReadTransaction, service: Service): ListedService {
   });
   const { id } = service;
   return create(ListedServiceSchema, {
-    ...{ id, name: nameOf(service), networks, waitMs },
+    ...{ id, name: nameOf(service), networks, waitMs, stack: labelsOf(service)[stackLabel] ?? '' },
     expectsTask: waitMs > 0 && expectsTask(tx, id),
   });
 }
