@@ -107,7 +107,8 @@ export const areas: Readonly<Record<string, Area>> = {
       ...skein(`net/ swarm/manager/data-path/ swarm/manager/keymanager.ts swarm/manager/wireguard.ts
         api/routes/network cli/commands/network.ts`),
     ],
-    tests: words(`core/balancing core/containers core/hosts core/lab core/reach core/uncached dockerd/beside-dockerd
+    tests:
+      words(`core/balancing core/containers core/hosts core/isolation core/lab core/reach core/uncached dockerd/beside-dockerd
       dockerd/clients dockerd/data-path dockerd/hosts-conventions dockerd/interop- dockerd/trace faults/by-name faults/data-path
       faults/dead-daemon faults/keeper faults/leftovers faults/many-containers faults/real-stack faults/state faults/symptoms
       failures/clients failures/connections failures/links
@@ -124,7 +125,8 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   names: {
     sources: skein('net/discovery/'),
-    tests: words(`core/balancing core/containers dockerd/compose-runs dockerd/interop-dockerd dockerd/interop-skein
+    tests:
+      words(`core/balancing core/containers core/isolation dockerd/compose-runs dockerd/interop-dockerd dockerd/interop-skein
       faults/application faults/by-name faults/dead-daemon faults/flood faults/keeper faults/leftovers faults/many-containers
       failures/connections upgrade/from-`),
   },
