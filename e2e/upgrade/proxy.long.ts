@@ -2,6 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultProxyImage, formerProxyImages } from '../../packages/skein/src/base/containers/proxy-image.ts';
+import { parseHost } from '../../packages/skein/src/cli/client/host.ts';
+import type { Context } from '../../packages/skein/src/cli/command/command.ts';
+import { Daemon } from '../../packages/skein/src/cli/commands/cluster/daemon.ts';
+import { untilProxyIsUpgraded } from '../../packages/skein/src/cli/commands/cluster/proxy.ts';
 import { Cluster } from '../support/cluster.ts';
 import { caddy, Internet } from '../support/https/internet.ts';
 import { until } from '../support/patience.ts';
@@ -29,8 +33,14 @@ for (const hasImage of [true, false])
       for (const host of hosts) await cluster.mustAsync(host, `docker tag ${from} ${to}`);
     };
     const images = () => skein('service ps --filter desired-state=running --format {{.Image}} skein-https');
-    const untilUpdate = (state: RegExp) =>
-      until(`the update is ${state}`, async () => state.test(await skein('service inspect --pretty skein-https')));
+    /** The last step of `cluster upgrade`. */
+    const untilUpgraded = async (): Promise<void> => {
+      await until('the update has begun', async () => /UpdateStatus/.test(await skein('service inspect skein-https')));
+      const out = { write: (text: string) => t.diagnostic(text) };
+      const context = { out, err: out, signal: t.signal, environment: {} } as unknown as Context;
+      using manager = new Daemon(parseHost(`unix://${cluster.lab.host('node1').paths.socket}`), context);
+      await untilProxyIsUpgraded(context, manager);
+    };
     const assertUndisturbed = async (action: () => Promise<unknown>): Promise<void> => {
       const { results } = await internet.visit(hosts, 'hasty', action);
       t.diagnostic(JSON.stringify(results));
@@ -57,7 +67,7 @@ for (const hasImage of [true, false])
 
       const slow = hosts.map((host) => internet.curl('https://web.example.com/slow', host, '-m', '90'));
       await changeVersion(cluster, 'node2', 'current');
-      await untilUpdate(hasImage ? /State:\s+completed/ : /State:\s+rollback_(completed|paused)/);
+      await (hasImage ? untilUpgraded() : assert.rejects(untilUpgraded(), /rolled back|keeps its old image/));
       assert.deepEqual(
         (await Promise.all(slow)).map(({ stdout, stderr }) => stdout + stderr),
         ['done', 'done'],
