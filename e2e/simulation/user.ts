@@ -38,7 +38,7 @@ const place = {
 } as const;
 export const initRequest = {
   ...place,
-  ...{ dataPathPort: 0, usesWireguard: false, forceNewCluster: false },
+  ...{ dataPathPort: 0, usesWireguard: undefined, forceNewCluster: false },
   ...{ defaultAddressPool: [], subnetSize: 0, spec: undefined },
 };
 
