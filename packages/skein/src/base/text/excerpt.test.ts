@@ -69,3 +69,19 @@ test('no input shows its password, whatever is around it', async () => {
     }),
   );
 });
+
+test('an excerpt hides a password in the encodings and commands in which programs print it', () => {
+  for (const [inputs, output, expected] of [
+    [{ variables: ['PW=my p@ss!w'] }, 'POST login=my+p%40ss%21w', 'POST login=***'],
+    [{ variables: ['PW=s3cr3t'] }, `Basic ${btoa('u:s3cr3t')}`, 'Basic dTp***Q='],
+    [{ variables: ['PW=Tr0ub&dor<3x'] }, '{"is":"Tr0ub\\u0026dor\\u003c3x"}', '{"is":"***"}'],
+    [{ variables: ['PW=pässwörd1'] }, '{"is": "p\\u00e4ssw\\u00f6rd1"}', '{"is": "***"}'],
+    [{ variables: ['URL=amqp://u:k%40t%21z%23e9@mq/'] }, 'refused k@t!z#e9', 'refused ***'],
+    [{ secrets: [`${btoa('admin:InnerPw12345')}\n`] }, 'as admin:InnerPw12345', 'as ***'],
+    [{}, '+ mysqladmin ping -h db -pHcArgPw4321', '+ mysqladmin ping -h db -p***'],
+    [{}, 'redis-cli -a RedisArgPw1 ping', 'redis-cli -a *** ping'],
+    [{ command: ['curl', '-fu', 'x', '-u', 'bob:CurlArgPw1', 'web'] }, 'denied CurlArgPw1', 'denied ***'],
+    [{}, 'httpd -p8080 -a all -u www:www', 'httpd -p8080 -a all -u www:www'],
+  ] as const)
+    assert.equal(excerptOf(output, inputs), expected);
+});

@@ -1,4 +1,5 @@
 /** The filter for a program's output: it turns that into one short line that may leave its host. Pure. */
+import { unescape as unescapeUrl } from 'node:querystring';
 import { stripVTControlCharacters } from 'node:util';
 import { printable } from '../index.ts';
 
@@ -27,6 +28,10 @@ const passwordPatterns = [
   /:\/\/([^\s:/@]{1,2000})(?=@)/g,
   /(?:pass|secret|token|key)[\w-]{0,20}=["']?([^\s"']+)/gi,
   /(?<!\w)-[\w-]{0,20}(?:pass|secret|token|key)[\w-]{0,20} ["']?([^\s"'-][^\s"']*)/gi,
+  // Short flags, as health checks have them. They mean something else to other programs.
+  /\b(?:mysql|mariadb)\S{0,20} .{0,200}?(?<!\S)-p["']?([^\s"']+)/g,
+  /\b(?:(?:redis|valkey)-cli .{0,200}?(?<!\S)-a|mongo\S{0,20} .{0,200}?(?<!\S)-p) ["']?([^\s"']+)/g,
+  /\bcurl .{0,200}?(?<!\S)(?:-u ?|--user[ =])["']?[^\s:]{0,200}:([^\s"']+)/g,
 ];
 
 /** @returns the last lines, separated by ` | `. */
@@ -78,6 +83,31 @@ function valuesOfSetting(line: string): string[] {
   return words.length > 1 && /^[a-z_.-]+$/i.test(words[0] ?? '') ? words.slice(1) : words;
 }
 
+/** @returns the passwords that a program gets by decoding a value: those in its URLs, or all of it if it is Base64 of a text. */
+function decodedIn(value: string): string[] {
+  const inUrls = passwordsIn(value).map((span) => unescapeUrl(value.slice(...span)));
+  const text = /^[\w+/-]{8,}=*$/.test(value.trim()) ? Buffer.from(value, 'base64').toString() : '';
+  return [...inUrls, ...(/^[ -~\s]+$/.test(text) ? [text] : [])].filter(isWord);
+}
+
+const escapeJson = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+
+/** @returns a text as programs print it: in URLs, forms, JSON and Base64. */
+function formsOf(text: string): string[] {
+  const json = JSON.stringify(text).slice(1, -1);
+  // Behind a user's name, as in Basic authentication, Base64 has one of three alignments. Its edges depend on the neighbours.
+  const inBase64 = [0, 1, 2].map((shift) => {
+    const bytes = Buffer.concat([Buffer.alloc(shift), Buffer.from(text)]);
+    return bytes.toString('base64').slice(Math.ceil((shift * 4) / 3), Math.floor((bytes.length * 4) / 3));
+  });
+  return [
+    ...[text, encodeURIComponent(text), new URLSearchParams({ '': text }).toString().slice(1)],
+    // Go escapes the first characters, and Python the second.
+    ...[json, json.replace(/[&<>]/g, escapeJson), json.replace(/[^ -~]/g, escapeJson)],
+    ...[Buffer.from(text).toString('base64'), ...inBase64.filter(isWord)],
+  ];
+}
+
 /** @returns a function that hides the inputs in the first characters of a plain line, and drops the rest. */
 function hiding({ secrets = [], configs = [], variables = [], command = [] }: Inputs): (line: string) => string {
   const settings = [...new Set(configs.flatMap((text) => text.split(/[\r\n]/)))].map(plain).filter(isWord);
@@ -88,8 +118,9 @@ function hiding({ secrets = [], configs = [], variables = [], command = [] }: In
     ...variables.filter((each) => !each.startsWith('PATH=')).map((each) => each.replace(/^[^=]*=?/, '')),
     ...passwordsIn(commandLine).map((span) => commandLine.slice(...span)),
   ];
-  const texts = [...new Set([...secrets, ...values.filter(isWord)])].map((text) => plain(text).toWellFormed());
-  const forms = texts.flatMap((text) => [text, encodeURIComponent(text), Buffer.from(text).toString('base64')]);
+  const given = [...secrets, ...values.filter(isWord)];
+  const texts = [...new Set([...given, ...given.flatMap(decodedIn)])].map((text) => plain(text).toWellFormed());
+  const forms = [...new Set(texts.flatMap(formsOf))];
   const all = forms.join('\n');
   // A program may print one value of a secret that has several, such as `PIN=1234`.
   const words = texts.flatMap((text) => text.split(separators)).filter(isWord);
