@@ -359,6 +359,11 @@ export class NetworkDB implements AsyncDisposable {
     });
   }
 
+  /** Treats a node as one that has left, on this node only. It is for a node that was removed, but still has the keys. */
+  dismiss(name: string): void {
+    this.#context.peers.left(name);
+  }
+
   /** Hosts of failed nodes where no other node is alive. */
   failedHosts(): string[] {
     return this.#context.peers.failedHosts();

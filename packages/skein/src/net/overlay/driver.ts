@@ -150,7 +150,7 @@ class Driver implements OverlayDriver {
   }
 
   setNodes(addresses: readonly string[]): void {
-    this.#host.members.setNodes(addresses);
+    if (this.#host.members.setNodes(addresses)) this.#networks.resynchronize();
   }
 
   takeVerdicts(): VerdictCount[] {

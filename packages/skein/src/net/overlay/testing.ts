@@ -126,6 +126,12 @@ export class TestNode {
     return () => this.#senderListeners.delete(listener);
   }
 
+  dismiss(name: string): void {
+    const { nodes, failed } = this.#gossip;
+    if (nodes.some(({ nodeName }) => nodeName === name)) throw new Error('only a lost node can be dismissed here');
+    failed.splice(0, failed.length, ...failed.filter(({ nodeName }) => nodeName !== name));
+  }
+
   networkPeers(networkId: string): string[] {
     const others = this.#gossip.nodes.filter((node) => node !== this && node.joined.has(networkId));
     return others.map(({ nodeName }) => nodeName);

@@ -289,7 +289,7 @@ export interface OverlayDriver extends AsyncDisposable {
    * endpoints, and each repair tries again.
    */
   setRules(rules: RuleSet): Promise<void>;
-  /** Takes the plain addresses of all nodes from the managers. VXLAN from a lost node is accepted until it leaves this list. */
+  /** Takes the plain addresses of all nodes from the managers. VXLAN from a node is accepted until it leaves this list. */
   setNodes(addresses: readonly string[]): void;
   /** @returns the attempts that rules have denied or audited since the last call. */
   takeVerdicts(): VerdictCount[];

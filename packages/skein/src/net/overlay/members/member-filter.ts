@@ -52,8 +52,9 @@ export class MemberFilter implements Disposable {
     this.#hosts.follow(attachment);
   }
 
-  setNodes(addresses: readonly string[]): void {
-    this.#hosts.setNodes(addresses);
+  /** @returns whether a node was removed. `resynchronize` then drops its packets. */
+  setNodes(addresses: readonly string[]): boolean {
+    return this.#hosts.setNodes(addresses);
   }
 
   /** Call it before the network has devices with these ends, and again when those with other ends are gone. */

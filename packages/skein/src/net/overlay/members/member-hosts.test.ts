@@ -33,6 +33,25 @@ test("a node's advertised address and its packets' source are members, until the
   assert.deepEqual(reviewed(), []);
 });
 
+test('a removed node goes at once although it still gossips, and one with another listed address stays', async () => {
+  await using cluster = new SimulatedCluster(1, 'bytes');
+  const { own, hosts, reviewed } = await scene(cluster, true);
+  for (const list of [
+    ['10.0.0.0', '10.0.0.9', '10.0.0.1'],
+    ['10.0.0.0', '10.0.0.1'],
+    ['10.0.0.0', '10.0.0.9'],
+  ])
+    assert.equal(hosts.setNodes(list), false);
+  assert.deepEqual(reviewed(), ['10.0.0.1', '10.0.0.9', '192.0.2.1']);
+  assert.equal(hosts.setNodes(['10.0.0.0']), true);
+  await cluster.clock.advance(5000);
+  assert.deepEqual(reviewed(), ['192.0.2.1']);
+  assert.deepEqual(
+    own.db.peers().map(({ state }) => state),
+    ['left'],
+  );
+});
+
 test("an earlier daemon's members stay until a leader has answered, and while the data path changes", async () => {
   await using cluster = new SimulatedCluster(1, 'objects');
   const { follow, reviewed } = await scene(cluster, true);

@@ -16,10 +16,10 @@ export class MemberHosts {
   readonly #seen = new Map<string, number>();
   /** By gossip name. BOUNDED by the gossip's peers, and by the messages between two calls of `review`. */
   readonly #ofNodes = new Map<string, Set<string>>();
-  /** The addresses in the managers' last list of nodes. */
-  #listed: ReadonlySet<string> = new Set();
-  /** Addresses that have left that list. BOUNDED by the gossip's peers. */
-  #unlisted: ReadonlySet<string> = new Set();
+  /** The managers' last list, with an address for each node. */
+  #listed: readonly string[] = [];
+  /** The gossip names whose address has left that list. BOUNDED by the gossip's peers. */
+  readonly #unlisted = new Map<string, 'removed' | 'moved'>();
   #attachment: ClusterAttachment | undefined;
   #watches = new DisposableStack();
   /** This host may not know all members, so it forgets none. */
@@ -62,35 +62,52 @@ export class MemberHosts {
     this.review();
   }
 
-  /** Takes the managers' list. A lost node stays a member, because its containers may run, until it leaves that list. */
-  setNodes(addresses: readonly string[]): void {
+  /**
+   * Takes the managers' list. A lost node stays a member, because its containers may run, until it leaves that list.
+   * @returns whether a node was removed. Its addresses go at once, although it keeps the gossip's keys for minutes.
+   */
+  setNodes(addresses: readonly string[]): boolean {
     // Managers of dockerd and of 0.5.0 send none.
-    if (addresses.length === 0) return;
-    const listed = new Set(addresses.flatMap((address) => canonicalAddress(address) ?? []));
-    this.#unlisted = this.#unlisted.union(this.#listed).difference(listed);
+    if (addresses.length === 0) return false;
+    const listed = addresses.flatMap((address) => canonicalAddress(address) ?? []);
+    const [had, has] = [new Set(this.#listed), new Set(listed)];
+    const fate = listed.length < this.#listed.length ? 'removed' : 'moved';
     this.#listed = listed;
+    const gossip = this.#attachment?.gossip;
+    if (gossip === undefined || had.isSubsetOf(has)) return false;
+    const gone = gossip.peers().filter((peer) => {
+      const own = new Set(this.#addressesOf(peer));
+      return !own.isDisjointFrom(had) && own.isDisjointFrom(has);
+    });
+    for (const { name } of gone) this.#unlisted.set(name, fate);
+    if (fate === 'moved') return false;
+    for (const { name } of gone) gossip.dismiss(name);
+    for (const address of new Set(gone.flatMap((peer) => this.#addressesOf(peer))).difference(this.#current()))
+      this.#seen.delete(address);
+    return gone.length > 0;
   }
 
   /** Renews the addresses of the gossip's nodes, and forgets those that no member has had for the grace period. */
   review(): void {
-    const peers = this.#attachment?.gossip.peers() ?? [];
-    const nodes = peers.map((peer) => ({ state: peer.state, addresses: this.#addressesOf(peer) }));
-    const isRemoved = (addresses: readonly string[]): boolean => addresses.some((each) => this.#unlisted.has(each));
-    const members = nodes.filter(
-      ({ state, addresses }) => state !== 'left' && (state !== 'failed' || !isRemoved(addresses)),
-    );
-    this.add(members.flatMap(({ addresses }) => addresses));
-    this.#unlisted = this.#unlisted.intersection(new Set(nodes.flatMap(({ addresses }) => addresses)));
-    for (const name of new Set(this.#ofNodes.keys()).difference(new Set(peers.map(({ name }) => name))))
-      this.#ofNodes.delete(name);
+    const current = this.#current();
+    this.add(current);
+    const names = new Set(this.#attachment?.gossip.peers().map(({ name }) => name));
+    for (const byName of [this.#ofNodes, this.#unlisted])
+      for (const name of byName.keys()) if (!names.has(name)) byName.delete(name);
     if (this.#isUnsure) return;
-    const current = new Set(members.flatMap(({ addresses }) => addresses));
     for (const [address, time] of this.#seen)
       if (!current.has(address) && performance.now() - time > this.#graceMs) this.#seen.delete(address);
   }
 
   close(): void {
     this.#watches.dispose();
+  }
+
+  #current(): Set<string> {
+    const isMember = ({ name, state }: PeerInfo): boolean =>
+      state !== 'left' && this.#unlisted.get(name) !== 'removed' && !(state === 'failed' && this.#unlisted.has(name));
+    const members = this.#attachment?.gossip.peers().filter(isMember) ?? [];
+    return new Set(members.flatMap((peer) => this.#addressesOf(peer)));
   }
 
   #addressesOf({ name, address }: PeerInfo): string[] {
@@ -111,7 +128,7 @@ export class MemberHosts {
   }
 
   #learn(name: string, address: string | undefined): void {
-    if (address === undefined) return;
+    if (address === undefined || this.#unlisted.get(name) === 'removed') return;
     const known = this.#ofNodes.getOrInsertComputed(name, () => new Set());
     known.delete(address);
     const [oldest = ''] = known.add(address);
