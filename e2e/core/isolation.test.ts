@@ -170,7 +170,30 @@ test('tasks reach exactly what their stack files allow', async (context) => {
 
   await context.test("a name means the task's own stack first", () => untilRight(tasks));
 
-  await context.test("and does not lead to another stack when the own one's service is removed", async () => {
+  await context.test(
+    "a Compose project's container does not get another one's `db` while its own is stopped",
+    async () => {
+      cluster.must('node1', 'docker network create front');
+      const flags = (project: string, key: string) =>
+        `--name ${project}-${key}-1 -l com.docker.compose.project=${project} --network front --network-alias ${key} --stop-timeout 0 ubuntu sleep 1000`;
+      for (const [verb, project, key] of [
+        ['run -d', 'q', 'db'],
+        ['create', 'p', 'db'],
+        ['run -d', 'p', 'web'],
+      ] as const)
+        cluster.must('node1', `docker ${verb} ${flags(project, key)}`);
+      const inspect = (name: string, field: string) =>
+        cluster.must('node1', `docker inspect -f {{${field}}} ${name}`).trim();
+      const path = `/proc/${inspect('p-web-1', '.State.Pid')}/ns/net`;
+      const found = async (name: string) => (await lookUp(path, name, 'ipv4', context.signal)).addresses;
+      const addressOf = (name: string) => inspect(name, '.NetworkSettings.Networks.front.IPAddress');
+      assert.deepEqual([await found('db'), await found('q-db-1')], [[], [addressOf('q-db-1')]]);
+      cluster.must('node1', 'docker start p-db-1');
+      await eventually('the own db is found', async () => (await found('db')).join() === addressOf('p-db-1'));
+    },
+  );
+
+  await context.test("a name does not lead to another stack when the own one's service is removed", async () => {
     const left = tasks.filter(({ name }) => name !== 'shop_db');
     // The listeners would keep the namespace.
     probes[Symbol.dispose]();

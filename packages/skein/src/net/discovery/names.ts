@@ -21,6 +21,8 @@ export interface NamedEndpoint {
   readonly stack?: string | undefined;
 }
 
+export type Named = Pick<NamedEndpoint, 'name' | 'serviceName' | 'aliases' | 'stack'>;
+
 /** @returns only that part. */
 export function namesOf(record: NamedEndpoint): NamedEndpoint {
   const { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled, stack } = record;
@@ -30,17 +32,21 @@ export function namesOf(record: NamedEndpoint): NamedEndpoint {
 }
 
 /**
- * @returns the endpoint as each of its possible stacks sees it: its service `STACK_NAME` has the alias `NAME` there. If the
- * record names no stack, that alias tells it.
+ * @returns the stacks to which an endpoint may belong, each with the endpoint's aliases there. A service `STACK_NAME` has the
+ * alias `NAME`, which tells its stack if the record names none.
  */
-export function inStacks(record: NamedEndpoint): (NamedEndpoint & { readonly stack: string })[] {
-  const { stack: named, aliases } = record;
-  const full = record.serviceName || record.name;
-  const shortIn = (stack: string): string[] => (full.startsWith(`${stack}_`) ? [full.slice(stack.length + 1)] : []);
-  const prefixes = [...full.matchAll(/_/g)].map(({ index }) => full.slice(0, index));
-  const fits = (stack: string): boolean => aliases.length === 0 || aliases.includes(full.slice(stack.length + 1));
-  if (!named) return prefixes.filter(fits).map((stack) => ({ ...record, stack }));
-  return [{ ...record, stack: named, aliases: [...aliases, ...shortIn(named)] }];
+export function inStacks({
+  name,
+  serviceName,
+  aliases,
+  stack,
+}: Named): { stack: string; aliases: readonly string[] }[] {
+  const full = serviceName || name;
+  if (stack)
+    return [{ stack, aliases: full.startsWith(`${stack}_`) ? [...aliases, full.slice(stack.length + 1)] : aliases }];
+  return [...full.matchAll(/_/g)]
+    .filter(({ index }) => aliases.length === 0 || aliases.includes(full.slice(index + 1)))
+    .map(({ index }) => ({ stack: full.slice(0, index), aliases }));
 }
 
 /** A network that a container searches. */
@@ -94,7 +100,7 @@ class NameIndex {
     const virtual = record.serviceId === '' ? [] : addressesOf(record.virtualIp, record.virtualIpv6);
     for (const address of own) this.namesByAddress.add(address, record.name, count);
     for (const address of virtual) this.namesByAddress.add(address, record.serviceName, count);
-    for (const { stack, aliases } of [{ ...record, stack: '' }, ...inStacks(record)]) {
+    for (const { stack, aliases } of [{ stack: '', aliases: record.aliases }, ...inStacks(record)]) {
       const add = (name: string, addresses: readonly string[]): void => {
         if (name === '') return;
         for (const address of addresses) this.addressesByName.add(keyOf(canonical(name), stack), address, count);

@@ -1,5 +1,5 @@
 /** Lets a name mean the container's own stack first, on whichever of its networks that has the name. Pure. */
-import { inStacks, type NamedEndpoint, type Names, NameTable } from './names.ts';
+import { inStacks, type Named, type Names, NameTable } from './names.ts';
 
 /** Further names still mean the own stack while it has an endpoint with them. */
 const mostClaims = 4096;
@@ -17,15 +17,21 @@ export class StackNames {
   }
 
   /** Takes note of a service or an endpoint, also of one without an address. */
-  notice(networkId: string, record: NamedEndpoint): void {
+  notice(networkId: string, record: Named): void {
     const name = record.serviceName || record.name;
     const isCandidate = record.stack ? record.stack === this.#stack : name.startsWith(`${this.#stack}_`);
     if (!isCandidate || this.#keys.size >= mostClaims) return;
     const key = [networkId, name, ...record.aliases].join(' ');
     if (this.#keys.has(key) || !inStacks(record).some(({ stack }) => stack === this.#stack)) return;
     this.#keys.add(key);
-    const service = { name, serviceName: name, serviceId: key, endpointIp: '0.0.0.0', serviceDisabled: false };
-    this.#claimed.set(networkId, key, { ...record, ...service, taskAliases: [] });
+    const service = { name, serviceName: name, serviceId: key, aliases: record.aliases, stack: record.stack };
+    this.#claimed.set(networkId, key, {
+      ...service,
+      virtualIp: '',
+      endpointIp: '0.0.0.0',
+      taskAliases: [],
+      serviceDisabled: false,
+    });
   }
 
   /**

@@ -15,6 +15,10 @@ export interface Resolver {
   readonly networks: readonly SearchedNetwork[];
   /** Its stack or Compose project, whose names come first. */
   readonly stack?: string | undefined;
+  /** Containers of that project. Their names lead to no other project, also while they do not run. */
+  readonly siblings?:
+    | readonly { readonly networkId: string; readonly name: string; readonly aliases: readonly string[] }[]
+    | undefined;
   /** If it is a task: its own endpoints. */
   readonly own?: readonly PublishedEndpoint[];
   /** Names that only this container has for others (`--link`), and the networks on which those are found. */

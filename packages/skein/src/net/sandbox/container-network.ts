@@ -544,6 +544,7 @@ export class ContainerNetwork implements Disposable {
       containerId: spec.containerId,
       networkNamespace: this.#options.namespaces.path(spec.containerId),
       stack: spec.stack,
+      siblings: spec.siblings,
       // As in Docker, containers on the default network find each other only by links.
       networks: endpoints.filter((endpoint) => !isDefaultNetwork(endpoint)).map(searched),
       links: { targets: new Map((spec.settings.Links ?? []).map(linkOf)), networks: endpoints.map(searched) },

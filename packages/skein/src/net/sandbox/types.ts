@@ -1,5 +1,5 @@
 /** Types of containers' networks. */
-import type { PortScope, TaskBalancing } from '../discovery/types.ts';
+import type { PortScope, Resolver, TaskBalancing } from '../discovery/types.ts';
 import type { EndpointRequest, NodeNetworkCreate } from '../local/index.ts';
 import type { OverlayNetwork } from '../overlay/types.ts';
 
@@ -132,6 +132,8 @@ export interface ContainerNetworkSpec {
   readonly filtersPackets: boolean;
   /** The stack of its service, or its Compose project. */
   readonly stack?: string | undefined;
+  /** The other containers of its Compose project on its networks, also those that do not run. */
+  readonly siblings?: Resolver['siblings'];
   /** For tasks. */
   readonly service?: ServiceMembership | undefined;
 }

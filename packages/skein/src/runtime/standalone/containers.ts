@@ -68,7 +68,11 @@ class Containers implements StandaloneContainers {
     this.#options = options;
     const { stateDirectory, events, logger } = options;
     const register = new Register(standaloneRecords(stateDirectory).directory, logger);
-    const networking = new Networking({ ...options, save: (record) => register.save(record) });
+    const networking = new Networking({
+      ...options,
+      all: () => register.all(),
+      save: (record) => register.save(record),
+    });
     const announce = announcer(options);
     this.#announce = announce;
     this.#register = register;

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import { type ContainerNetwork, presumedStack } from '../../net/sandbox/index.ts';
-import type { NetworkPlace, StartNetwork } from '../../net/sandbox/types.ts';
+import type { ContainerNetworkSpec, NetworkPlace, StartNetwork } from '../../net/sandbox/types.ts';
 import { mayFilterPackets } from '../container/index.ts';
 import type { ContainerInspect, ContainerRuntime } from '../container/types.ts';
 import type { NetworkRecord, StandaloneRecord } from './record.ts';
@@ -16,6 +16,7 @@ export interface NetworkingParts {
   readonly network: ContainerNetwork;
   readonly attacher: NetworkAttacher;
   readonly logger: Logger;
+  readonly all: () => readonly StandaloneRecord[];
   readonly save: (record: StandaloneRecord) => void;
 }
 
@@ -43,6 +44,7 @@ export class Networking {
     const start = await network.up({
       ...{ containerId, containerName, hostname, networks, settings: { ...settings, Links } },
       stack: record.project ?? presumedStack(containerName, container.Config.Labels),
+      siblings: this.#siblingsOf(record),
       domain: container.Config.Domainname as string | undefined,
       exposedPorts: Object.keys((container.Config.ExposedPorts as object | undefined) ?? {}),
       filtersPackets: mayFilterPackets(settings),
@@ -82,6 +84,19 @@ export class Networking {
         endpoint: endpoints.find((endpoint) => endpoint.networkId === networkId),
       })),
     };
+  }
+
+  /** Compose creates all containers before it starts one. Those that have never run know an overlay only by `target`. */
+  #siblingsOf(record: StandaloneRecord): ContainerNetworkSpec['siblings'] {
+    const siblings = this.#parts
+      .all()
+      .filter((each) => each !== record && each.project && each.project === record.project);
+    return siblings.flatMap(({ name, networks }) =>
+      networks.flatMap(({ target, networkId, request: { aliases } }) => {
+        const own = record.networks.find((each) => [each.networkId, each.networkName].includes(networkId || target));
+        return own ? { networkId: own.networkId, name, aliases } : [];
+      }),
+    );
   }
 
   async #shared(otherId: string): Promise<StartNetwork> {

@@ -92,6 +92,7 @@ export class HostServers implements NameServer, Disposable {
     if (current?.namespace.equals(namespace)) {
       const { ports } = current.server;
       current.resolver = resolver;
+      noticeSiblings(current);
       if (wanted === undefined || (wanted.udp === ports.udp && wanted.tcp === ports.tcp)) return ports;
     }
     // Queries arrive as soon as the first socket is open.
@@ -102,6 +103,7 @@ export class HostServers implements NameServer, Disposable {
       logger: this.#options.logger,
     });
     for (const fact of this.#facts.values()) if ('record' in fact) asker.stackNames.notice(fact.networkId, fact.record);
+    noticeSiblings(asker);
     this.#close(containerId);
     this.#served.set(containerId, Object.assign(asker, { server }));
     opened.move();
@@ -162,6 +164,10 @@ export class HostServers implements NameServer, Disposable {
     served.server[Symbol.dispose]();
     served.namespace[Symbol.dispose]();
   }
+}
+
+function noticeSiblings({ resolver: { stack, siblings = [] }, stackNames }: Asker): void {
+  for (const { networkId, ...named } of siblings) stackNames.notice(networkId, { ...named, serviceName: '', stack });
 }
 
 function isMounted(namespace: NetworkNamespace): boolean {
