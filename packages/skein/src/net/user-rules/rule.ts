@@ -134,11 +134,18 @@ function isIn(value: Value, right: NftExpression): Answer {
   const { set, elem, range, prefix }: Compound = Array.isArray(right) ? { set: right } : (right as Compound);
   if (set) return some(set.map((each) => isIn(value, each)));
   if (elem) return isIn(value, elem.val);
-  if (value === stranger) return prefix?.len === 0;
+  if (value === stranger) return prefix?.len === 0 || (isMostOfIpv4({ prefix, range }) ? undefined : false);
   if (prefix) return isIP(String(value)) ? Prefix.of(prefix.addr, prefix.len).contains(String(value)) : undefined;
   if (!range) return undefined;
   const [first, last, it] = [...range, value].map(orderOf);
   return first === undefined || last === undefined || it === undefined ? undefined : first <= it && it <= last;
+}
+
+/** A rule may name all but a few clients by halves or quarters of the internet. Lists of reserved addresses have smaller parts. */
+function isMostOfIpv4({ prefix, range }: { [Key in 'prefix' | 'range']: Compound[Key] }): boolean {
+  if (prefix) return isIP(prefix.addr) === 4 && prefix.len <= 2;
+  const [first = 0n, last = 0n] = range && isIP(String(range[0])) === 4 ? range.map(orderOf) : [];
+  return last - first + 1n >= 2n ** 30n;
 }
 
 function orderOf(value: Value): bigint | undefined {

@@ -64,6 +64,8 @@ test('rules that admit only some IPv4 clients close IPv6 on their link', () =>
     ...iptables('-t raw -A PREROUTING -d 192.0.2.1 -p tcp --dport 8080 -j DROP'),
     ...iptables('-N deny', '-A deny -j LOG', '-A deny -j DROP', '-t filter -A FORWARD -i eth0 -g deny'),
     ...iptables('-P FORWARD DROP', '-A FORWARD ! -i eth0 -j ACCEPT'),
+    nft('iifname eth0 ip saddr { 0.0.0.0-192.0.1.255, 192.0.3.0-255.255.255.255 } drop'),
+    nft('iifname eth0 ip saddr 0.0.0.0/1 drop; iifname eth0 ip saddr 128.0.0.0/1 drop'),
     nft('iifname eth0 ip saddr != @friends tcp dport @ports drop', undefined, friends + portSet),
     nft('iif eth0 meta l4proto tcp ct original proto-dst 8000-8100 reject', undefined, '', 'ip'),
     nft('iifname vmap { eth0 : jump outer }', undefined, 'chain outer { ip protocol tcp tcp dport < 1024 drop; };'),
@@ -95,6 +97,7 @@ test('bans, limits, checks of packets and rules for other traffic leave IPv6 ope
     nft(
       'tcp flags & (fin | syn) == fin | syn drop; tcp flags != syn ct state new drop; ip frag-off & 0x1fff != 0 drop',
     ),
+    nft('ip saddr { 10.0.0.0/8, 224.0.0.0/3 } drop'),
     nft('limit rate over 9/second drop; meter flood { ip saddr ct count over 9 } drop'),
     nft('fib saddr . iif oif missing drop', 'prerouting priority -300'),
   ]));
