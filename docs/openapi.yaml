@@ -1837,6 +1837,9 @@ components:
                 enum:
                   - beside
                   - newer
+        isPlainByDefault:
+          description: The swarm sends plain VXLAN, and nobody has chosen that.
+          type: boolean
         exposed:
           description: Networks of the mesh or the proxy that carry plaintext of services with an encrypted network.
           type: array

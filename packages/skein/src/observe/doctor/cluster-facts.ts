@@ -23,6 +23,8 @@ export type ClusterFacts = {
     readonly other: string;
     readonly why: 'newer' | 'beside';
   }[];
+  /** The swarm sends plain VXLAN, and nobody has chosen that. */
+  readonly isPlainByDefault?: boolean;
   /** Networks of the mesh or the proxy that carry plaintext of services with an encrypted network. */
   readonly exposed?: readonly {
     readonly network: string;

@@ -462,6 +462,33 @@ test('a short name means a service of the same stack, and names do not resolve o
   assert.equal(findings('blog', 'blog_cache', 100), 1);
 });
 
+test("a name of another stack on a common network is missing because the client's own stack has had it", () => {
+  const cluster = healthy.cluster ?? assert.fail();
+  const facts = onContainer(() => ({ unknownNames: [{ name: 'db', count: 100, isOngoing: true }] }));
+  const networks = facts.hosts.flatMap(({ containers }) =>
+    containers.flatMap(({ endpoints }) => endpoints.map(({ networkId }) => networkId)),
+  );
+  const services = [...cluster.services, { id: 'b', name: 'blog_db', stack: 'blog', aliases: ['db'], networks }];
+  const { findings } = reportOn([{ ...facts, cluster: { ...cluster, services } }]);
+  assert.match(
+    findings.flatMap(({ possible = [] }) => possible.map(({ remedy }) => remedy)).join(),
+    /use the name blog_db; or .*--force/,
+  );
+});
+
+test('plain VXLAN on a public address is reported unless the user has chosen it', () => {
+  const cluster = healthy.cluster ?? assert.fail();
+  const hosts = healthy.hosts.map((host, index) => ({
+    ...host,
+    node: { ...host.node, dataPath: `203.0.113.${index + 1}` },
+  }));
+  const count = (changes: object, isPlainByDefault: boolean) =>
+    reportOn([{ ...healthy, ...changes, cluster: { ...cluster, isPlainByDefault } }]).findings.filter(({ subject }) =>
+      /plaintext/.test(subject),
+    ).length;
+  assert.deepEqual([count({ hosts }, true), count({ hosts }, false), count({}, true)], [1, 0, 0]);
+});
+
 test('checks can be chosen, and unknown names are refused', () => {
   assert.deepEqual(selectChecks(['rows', 'names'], ['names']), ['rows']);
   assert.throws(() => selectChecks(['row'], []), /unknown check "row": use host, control, /);

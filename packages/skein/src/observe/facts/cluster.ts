@@ -15,7 +15,7 @@ import {
 } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
 import { bySearchOrder, type NetworkRank } from '../../net/sandbox/index.ts';
-import { exposedServices, namesOfService, undeclaredWriters } from '../../swarm/manager/index.ts';
+import { exposedServices, isPlainByDefault, namesOfService, undeclaredWriters } from '../../swarm/manager/index.ts';
 import { webhookOf } from '../../swarm/manager/timeline/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
@@ -74,6 +74,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       doubtfulVolumes: doubtfulVolumes(tx),
       undeclaredWriters: undeclaredWriters(tx),
       exposed: exposedServices(tx),
+      isPlainByDefault: tx.list('cluster').some(isPlainByDefault),
       nodes: nodes.map(nodeFacts),
       services: services.map(({ id, spec, endpoint }) => ({
         id,

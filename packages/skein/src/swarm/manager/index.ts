@@ -33,5 +33,5 @@ export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotNam
 export { followsVolumesDefault, mountsOf, serviceName } from './volumes/data.ts';
 export { isPrunable } from './volumes/needs.ts';
 export { ownerLabels } from './volumes/owners.ts';
-export { type WireguardOffer, wireguardMetadata } from './wireguard.ts';
+export { exposureMetadata, isPlainByDefault, type WireguardOffer, wireguardMetadata } from './wireguard.ts';
 export { undeclaredWriters } from './writers/warnings.ts';

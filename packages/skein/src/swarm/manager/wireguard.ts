@@ -3,13 +3,18 @@ import { createHash } from 'node:crypto';
 import { isIP, SocketAddress } from 'node:net';
 import { create } from '@bufbuild/protobuf';
 import { invalid, SkeinError } from '../../base/index.ts';
+import { isPrivate } from '../../base/network/private.ts';
 import { type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
-import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
+import type { Cluster, Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { wireguardPrefix } from '../../net/overlay/vxlan/ends.ts';
 import type { ReadTransaction, StoreEvent } from '../store/types.ts';
 
 /** Metadata with which a node requests its first certificate. */
-const joining = { key: 'skein-wireguard-key', address: 'skein-wireguard-address' } as const;
+const joining = {
+  key: 'skein-wireguard-key',
+  address: 'skein-wireguard-address',
+  exposed: 'skein-public-address',
+} as const;
 export const keyBytes = 32;
 /** 80 bits of a hash follow the prefix. */
 const hashDigits = 20;
@@ -26,6 +31,24 @@ export const wireguardMetadata = ({ publicKey, address }: WireguardOffer): Recor
   [joining.key]: Buffer.from(publicKey).toString('base64'),
   [joining.address]: address,
 });
+
+/** @returns the metadata with which a node tells that its data path address is public. */
+export const exposureMetadata = (address: string): Record<string, string> =>
+  isPrivate(address) ? {} : { [joining.exposed]: address };
+
+/** Nobody has asked for plaintext on public addresses in such a swarm. */
+export const isPlainByDefault = ({ wireguard, hasChosenVxlan }: Cluster): boolean => !wireguard && !hasChosenVxlan;
+
+/** @throws SkeinError FailedPrecondition if the joining node would be the first to get plaintext at a public address. */
+export function refuseExposure(cluster: Cluster, nodes: readonly Node[], metadata: Headers): void {
+  const address = metadata.get(joining.exposed) ?? '';
+  const isExposed = nodes.some(({ status }) => isReachable(status?.addr ?? '') && !isPrivate(status?.addr ?? ''));
+  if (!isReachable(address) || !isPlainByDefault(cluster) || isExposed) return;
+  throw new SkeinError(
+    'FailedPrecondition',
+    `the address ${address} is public, and this swarm sends plaintext: run "skein swarm update --data-path wireguard" on a manager, and join again. With "--data-path vxlan" instead, the plaintext stays`,
+  );
+}
 
 /**
  * @throws SkeinError FailedPrecondition if the host that sent this metadata offers no key: it runs dockerd. InvalidArgument

@@ -10,7 +10,14 @@ import {
   NodeIdentity,
   workerRole,
 } from '../identity/index.ts';
-import { checkedAuthority, joinMetadata, type WireguardOffer, wireguardMetadata } from '../manager/index.ts';
+import {
+  checkedAuthority,
+  exposureMetadata,
+  joinMetadata,
+  type WireguardOffer,
+  wireguardMetadata,
+} from '../manager/index.ts';
+import type { NodeAddresses } from './addresses.ts';
 import { addressTowards, listensEverywhere } from './addresses.ts';
 import { noManagerAnswers } from './errors.ts';
 import type { ManagerBeginning } from './membership.ts';
@@ -29,7 +36,7 @@ const dataPathPorts = { first: 1024, last: 49151 } as const;
 export async function enrol(
   context: IdentityContext,
   request: JoinRequest,
-  managers: readonly string[],
+  { managers, addresses }: { managers: readonly string[]; addresses: NodeAddresses },
   offerWireguard: (port: number) => Promise<WireguardOffer>,
   signal: AbortSignal,
 ): Promise<NodeIdentity> {
@@ -41,6 +48,7 @@ export async function enrol(
       availability: availabilityOf(request.availability),
       metadata: async ({ wireguardPort }) => ({
         ...joinMetadata(),
+        ...exposureMetadata(addresses.dataPath),
         ...(wireguardPort !== undefined && wireguardMetadata(await offerWireguard(wireguardPort))),
       }),
       signal: AbortSignal.any([signal, timeout]),

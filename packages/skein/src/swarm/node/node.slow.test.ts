@@ -63,6 +63,19 @@ test('a public address gets WireGuard, and plaintext only on request', async (t)
   assert.deepEqual(await pathOf(node, { dataPathAddress: '10.0.0.7' }), { wireguard: false, hasChosenVxlan: false });
 });
 
+test('a node with a public address joins a plain swarm only after that has chosen plaintext', async (t) => {
+  const [{ node: manager }, { node: worker }] = [await openNode(t), await openNode(t)];
+  await manager.init({ ...request, listenAddress: '127.0.0.1:23777', usesWireguard: undefined });
+  const joinToken = manager.control().cluster().rootCa?.joinTokens?.worker ?? '';
+  const place = { listenAddress: '127.0.0.1:23778', dataPathAddress: '203.0.113.8' };
+  const join = () => worker.join({ ...request, ...place, remoteAddresses: ['127.0.0.1:23777'], joinToken });
+  await assert.rejects(join(), /203\.0\.113\.8 is public.*--data-path wireguard.*--data-path vxlan/);
+  assert.equal(manager.control().store.view((tx) => tx.list('node')).length, 1);
+  await manager.control().changeNetwork({ addressPools: [], wireguard: false });
+  await join();
+  assert.equal(worker.status().localNodeState, 'active');
+});
+
 test('--force-new-cluster does not change to WireGuard', async (t) => {
   const { node } = await openNode(t);
   const plain = { ...request, listenAddress: '127.0.0.1:23775' };

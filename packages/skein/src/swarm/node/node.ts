@@ -210,7 +210,7 @@ class Node implements SwarmNode {
       const place = { addresses, managers, choosesAddress: choosesAddress(request.advertiseAddress) };
       await this.#becomeMember(place, async () => {
         const offerWireguard = (port: number) => this.#offerWireguard(addresses, port, updateToVxlan);
-        const identity = await enrol(this.#identityContext(), request, managers, offerWireguard, this.#closing.signal);
+        const identity = await enrol(this.#identityContext(), request, place, offerWireguard, this.#closing.signal);
         return { identity, beginning: { kind: 'join' } };
       });
     });

@@ -1,4 +1,6 @@
 /** Encrypted networks: packets between the hosts that are lost, or not encrypted. */
+import { isIP } from 'node:net';
+import { isPrivate } from '../../../base/network/private.ts';
 import type { ClusterFacts } from '../facts.ts';
 import { findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
@@ -79,8 +81,27 @@ const exposed = findingKind(
   }),
 );
 
+const plainInPublic = findingKind(
+  {
+    name: 'plain-in-public',
+    check: 'tunnel',
+    reports: 'plain VXLAN on a public address, which nobody has chosen',
+    standsAlone: true,
+  },
+  (hosts: readonly { readonly hostname: string; readonly dataPath: string }[]) => ({
+    severity: 'warn',
+    subject: "the containers' traffic crosses public addresses in plaintext",
+    affects: hosts.map(({ hostname, dataPath }) => `${hostname} (${dataPath})`).join(', '),
+    remedy: 'skein swarm update --data-path wireguard; or, to keep the plaintext: skein swarm update --data-path vxlan',
+    about: { nodes: hosts.map(({ hostname }) => hostname) },
+  }),
+);
+
 export function checkEncryption(view: View): Finding[] {
+  const inPublic = view.hosts.flatMap(({ node }) => (isIP(node.dataPath) && !isPrivate(node.dataPath) ? node : []));
+  const isExposed = view.snapshot.cluster?.isPlainByDefault && inPublic.length > 0 && view.hosts.length > 1;
   return [
+    ...(isExposed ? [plainInPublic(inPublic)] : []),
     ...pairs(view, isOnlyEspLost).map((pair) => espLost(view, pair)),
     ...(view.snapshot.cluster?.exposed ?? []).map((each) => exposed(each)),
     ...view.hosts.flatMap(({ node, plaintextFrom = [] }) =>

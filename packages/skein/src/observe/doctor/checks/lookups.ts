@@ -134,9 +134,16 @@ function inOtherStack(
   meant: ClusterFacts['services'][number],
 ): Possibility {
   const client = clientOf(container);
-  const network =
-    cluster?.networks.find(({ id, name }) => meant.networks.includes(id) && name !== 'ingress' && name !== proxyName)
-      ?.name ?? 'NETWORK';
+  const networks = (cluster?.networks ?? []).filter(
+    ({ id, name }) => meant.networks.includes(id) && name !== 'ingress' && name !== proxyName,
+  );
+  if (networks.some(({ id }) => container.endpoints.some(({ networkId }) => networkId === id)))
+    return {
+      cause: `it means ${meant.name}, but the stack of ${client} has had this name itself, and it leads to no other stack while the container runs`,
+      test: `skein trace ${client} ${meant.name}`,
+      remedy: `use the name ${meant.name}; or ${container.service === '' ? `docker restart ${client}` : update(client, '--force')}`,
+    };
+  const network = networks[0]?.name ?? 'NETWORK';
   const connect =
     container.service === ''
       ? `docker network connect ${network} ${client}`

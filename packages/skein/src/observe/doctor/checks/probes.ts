@@ -98,8 +98,8 @@ const portSilent = findingKind(
     seen: `probes from ${from} to ${address}:${port} got no answer`,
     possible: [
       {
-        cause: 'a firewall in front of the node drops them',
-        test: `this shows that no packet arrives at the node: skein trace outside :${port}`,
+        cause: 'a firewall on the node or in front of it drops them',
+        test: `this names the rule, or shows that no packet arrives at the node: skein trace outside :${port}`,
         remedy: `open TCP ${port}. If it is closed on purpose: docker service update --label-add skein.doctor.skip=traffic ${service}`,
       },
       { cause: 'no task answers, or its reply is lost', test: 'the same trace shows a later hop' },

@@ -20,7 +20,7 @@ import type { Store } from '../../store/types.ts';
 import { runningChange } from '../data-path/index.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';
 import { callerKey } from '../server/peer.ts';
-import { nodeWithKey, wireguardOffer } from '../wireguard.ts';
+import { nodeWithKey, refuseExposure, wireguardOffer } from '../wireguard.ts';
 import { replaceNode } from './signer.ts';
 
 /** NodeCertificateStatus answers once the certificate is in one of these states. */
@@ -101,11 +101,9 @@ export class CertificateService {
     }
     // Checked before a Node object exists, because nothing would remove it.
     if (runningChange(cluster)) throw new SkeinError('FailedPrecondition', joinLater);
-    if (role === NodeRole.MANAGER)
-      checkJoinMetadata(
-        metadata,
-        this.#store.view((tx) => tx.list('node')),
-      );
+    const nodes = this.#store.view((tx) => tx.list('node'));
+    if (role === NodeRole.MANAGER) checkJoinMetadata(metadata, nodes);
+    refuseExposure(cluster, nodes, metadata);
     const tunnel = cluster.wireguard ? wireguardOffer(metadata) : undefined;
     return this.#store.update((transaction) => {
       const known = tunnel && nodeWithKey(transaction, tunnel.publicKey);
