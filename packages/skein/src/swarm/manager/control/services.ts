@@ -23,7 +23,7 @@ import {
 } from '../allocator/index.ts';
 import { keepStoredForm } from '../comparable-spec.ts';
 import { planJob } from '../cron/index.ts';
-import { refusePlaintext } from '../data-path/index.ts';
+import { refusePlaintext } from '../data-path/shared-networks.ts';
 import { isProxy, reconcileProxy } from '../https/proxy.ts';
 import { isBackend } from '../https/sites.ts';
 import { isJob, isOutdated, isServing } from '../tasks.ts';

@@ -7,4 +7,4 @@ export { DataPathChanger } from './changer.ts';
 export { encryptNetworks, exposedServices } from './encrypt.ts';
 export { currentPath, runningChange } from './paths.ts';
 export { dataPathSettings } from './settings.ts';
-export { PlaintextNetworks, refusePlaintext } from './shared-networks.ts';
+export { PlaintextNetworks } from './shared-networks.ts';
