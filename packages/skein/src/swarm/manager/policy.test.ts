@@ -85,7 +85,7 @@ test('labels that a release stored on the ingress network, or for the host netwo
   assert.equal(compileRules(new PolicyFeed(store).current()).networks.size, 0);
 });
 
-test('only a change of the rules wakes the streams of all nodes', async () => {
+test('only a change of the rules or of an address wakes the streams of all nodes', async () => {
   await using lab = setUp();
   const feed = new PolicyFeed(lab.cluster.store);
   let changes = 0;
@@ -95,10 +95,10 @@ test('only a change of the rules wakes the streams of all nodes', async () => {
   lab.cluster.addNode('n2', able);
   const id = lab.add('db');
   lab.cluster.run(1000);
-  assert.equal(changes, 0);
+  assert.equal(changes, 1);
   lab.cluster.update(id, label({ [fromLabel]: 'api' }));
   lab.cluster.run(1000);
-  assert.equal(changes, 1);
+  assert.equal(changes, 2);
 });
 
 test('changed rules restart no task', async () => {
