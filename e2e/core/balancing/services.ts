@@ -364,10 +364,10 @@ export const services = part(
       });
       for (const host of ['node1', 'node2']) {
         await eventually(`no published port is left on ${host}`, async () => {
-          // The default bridge stays once it exists.
+          // The default bridge stays once it exists, and so does the ingress network.
           const tables = cluster
             .must(host, 'nft list tables')
-            .replaceAll(/table (ip skein-local|ip6? filter)\n/g, '')
+            .replaceAll(/table (ip skein-local|inet skein-members|ip6? filter)\n/g, '')
             .trim()
             .split('\n');
           if (tables.sort().join() !== 'table ip skein,table ip skein-guard,table ip6 skein,table ip6 skein-guard')
