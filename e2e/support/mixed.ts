@@ -190,7 +190,10 @@ export class MixedSwarm implements AsyncDisposable {
   }
 
   #inspect(host: string, ids: readonly string[]): Member[] {
-    const format = '{{.Id}} {{.Name}} {{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}';
+    // Tasks do not reach each other on the ingress network.
+    const addresses =
+      '{{range $name, $each := .NetworkSettings.Networks}}{{if ne $name "ingress"}}{{$each.IPAddress}} {{end}}{{end}}';
+    const format = `{{.Id}} {{.Name}} ${addresses}`;
     return this.must(host, ['inspect', '--format', format, ...ids])
       .split('\n')
       .filter(Boolean)

@@ -76,7 +76,7 @@ export const changes = part('the network of a running swarm changes', async ({ c
     await createWorkload(cluster, workload);
     using connections = await OpenConnections.open(cluster, workload);
     await refused('skein swarm update --data-path-port 80', /not in valid range \(1024-49151\) : 80/);
-    await refused('skein swarm update --data-path ipsec', /invalid DataPath: "ipsec": use vxlan or wireguard/);
+    await refused('skein swarm update --data-path ipsec', /invalid --data-path "ipsec": use vxlan or wireguard/);
     assert.match(await cluster.mustAsync('node1', 'skein swarm update --data-path-port 5001'), /Swarm updated\.\n$/);
     await assertVxlanPort(cluster, 'node2', connections, [5001, 4999]);
     assert.equal(await inspect('node1', 'info', '{{.Swarm.Cluster.DataPathPort}}'), '5001');
