@@ -21,6 +21,7 @@ test('a swarm of 0.5.0 is upgraded', async (context) => {
 
   await context.test('node1 goes back as the manual says', async () => {
     await assertChanges('node1', '0.5.0');
+    cluster.must('node1', 'nft delete table inet skein-members');
     project.assertHasData();
   });
   if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
