@@ -59,7 +59,9 @@ test('two Debian 12 servers with public addresses become an encrypted cluster', 
   assert.deepEqual(besideWireguard(packets), []);
   assert.ok(!packets.some((line) => line.includes('GET /busybox')));
 
-  const upgrade = (flags = '') => laptop.run(`skein cluster upgrade --package skein.deb ${flags}`, commandMs);
+  // An emulated host is too slow for the doctor's deadline for disks.
+  const upgrade = (flags = '') =>
+    laptop.run(`skein cluster upgrade --skip host --package skein.deb ${flags}`, commandMs);
   await context.test('an upgrade keeps a chosen VXLAN', async () => {
     assert.match(await upgrade('--data-path vxlan'), /The data path is vxlan/);
     assert.doesNotMatch(await upgrade(), /WireGuard|data path/);
