@@ -18,7 +18,7 @@ import { defaultNetworkName, type FirewalldZone, type NodeNetworks } from '../lo
 import type { TableRepair } from '../nftables/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
-import { balancedClient, type Endpoint, publishedEndpoint } from './endpoint.ts';
+import { balancedClient, type Endpoint, isShared, publishedEndpoint } from './endpoint.ts';
 import { FormerAddresses } from './former-addresses.ts';
 import { type HostFilesOptions, hostNetworkFiles, isolatedFiles, resolverOf, sandboxFiles } from './host-files.ts';
 import { interfaceNames } from './interface-names.ts';
@@ -534,7 +534,11 @@ export class ContainerNetwork implements Disposable {
     const { spec } = record;
     const own = spec.settings.Dns ?? [];
     const inOrder = { ...record, spec: { ...spec, networks: this.#topology.sorted(spec, bySearchOrder) } };
-    const endpoints = this.#topology.endpoints(inOrder).filter(isChosen);
+    // A container without a stack on the task's own network must not lose its name to a service on a shared one.
+    const endpoints = this.#topology
+      .endpoints(inOrder)
+      .filter(isChosen)
+      .sort((a, b) => Number(isShared(spec, a)) - Number(isShared(spec, b)));
     const searched = (endpoint: Endpoint) => ({
       id: endpoint.networkId,
       name: endpoint.networkName,

@@ -28,7 +28,7 @@ export const onlyLeadsFromProxy = ({ service }: ContainerNetworkSpec, network: O
   skeinLabels.httpsNetwork.key in network.labels && service?.name !== proxyName;
 
 /** @returns whether the container belongs to a limited stack, and the network to others. */
-const isShared = ({ service }: ContainerNetworkSpec, { networkId }: Endpoint): boolean =>
+export const isShared = ({ service }: ContainerNetworkSpec, { networkId }: Endpoint): boolean =>
   service?.sharedNetworks?.includes(networkId) ?? false;
 
 /** @returns the names and addresses by which other containers find the endpoint. */
