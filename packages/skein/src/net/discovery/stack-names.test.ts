@@ -58,7 +58,7 @@ test('a service of the stack has its name before it has an address', () => {
   assert.equal(find('db'), undefined);
 });
 
-test('the address of a lost task is no last resort once another stack has it', () => {
+test('a name stops leading to a lost task once another stack has its address', () => {
   const { table, add, find } = scene();
   add('proxy', task('shop_db', 1));
   table.lose('proxy', 'shop_db.1');

@@ -202,7 +202,7 @@ test('an audit records open connections, and enforcement closes both ends of the
   kept.destroy();
 });
 
-test('another source address is no way out', limit, async () => {
+test('a task cannot get around its rule with another source address', limit, async () => {
   await using here = await stage('egress-doors');
   const { egress, web, world } = here;
   const own = web.task.container.networkNamespace;

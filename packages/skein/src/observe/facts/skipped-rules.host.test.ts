@@ -48,7 +48,7 @@ test('rules that drop a part of a tunnel are reported while the fast path carrie
   }
 });
 
-test('usual firewalls are no finding', () => {
+test('the doctor does not report usual firewalls', () => {
   for (const script of [
     nft('udp dport 4789 ip saddr != 172.31.1.0/24 drop'),
     nft('udp dport 4789 limit rate 1/second log; udp dport 4789 accept; limit rate 1/second reject'),

@@ -9,7 +9,7 @@ export interface StepRuntimeOptions {
   readonly allowsHostNetwork: boolean;
 }
 
-/** It is no file, because the data root may be mounted with `noexec`. */
+/** The script travels in a variable, because the data root may be mounted with `noexec`. */
 export function stepRuntime({ keepsVolumes, allowsHostNetwork }: StepRuntimeOptions) {
   const refusal = `grep -qF '{"type":"network"' "$word/config.json" || { echo "${hostNetworkRefusal}" >&2; exit 1; }`;
   const script = `for word; do

@@ -176,7 +176,7 @@ export class PeerTable {
     }
   }
 
-  /** Removes expired records, and those of lost hosts that are no members any more. */
+  /** Removes expired records, and those of lost hosts that have left the swarm. */
   expire(now: number, isMember: (vtep: string) => boolean = () => true): void {
     for (const id of this.#expiring) {
       const known = this.#records.get(id);
