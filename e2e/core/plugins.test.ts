@@ -122,7 +122,7 @@ test('volume plugins', { timeout: 900_000 }, async (context) => {
         'docker service create -d --no-resolve-image --name db --stop-signal SIGKILL --hostname {{.Node.Hostname}}';
       await on(
         'node1',
-        `${create} --label skein.failover=fast --constraint node.role==manager --mount ${mount} ubuntu sh -c`,
+        `${create} --label skein.failover=fast --label skein.volumes=follow --constraint node.role==manager --mount ${mount} ubuntu sh -c`,
         script,
       );
       const tasks = () => on('node1', 'docker service ps --no-trunc db');

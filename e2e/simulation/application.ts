@@ -41,7 +41,7 @@ export function specOf(
 /** It leaves a dead host without its volume. */
 export const cache = (): ServiceSpec =>
   specOf('cache', 1, {
-    labels: { 'skein.failover': 'fast' },
+    labels: { 'skein.failover': 'fast', 'skein.volumes': 'follow' },
     container: { mounts: [{ type: Mount_Type.VOLUME, source: 'scratch', target: '/data' }] },
   });
 

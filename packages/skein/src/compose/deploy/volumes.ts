@@ -69,11 +69,11 @@ export async function noteTies({ client, reporter, isDryRun }: Target, plan: rea
   for (const { Note, IsOfImage } of check?.Ties ?? []) if (isDryRun || IsOfImage) reporter.warn(Note);
 }
 
-/** A file that asks for failover keeps it. Global services stay on their nodes, and jobs keep no anonymous volumes. */
+/** Global services stay on their nodes, and jobs keep no anonymous volumes. */
 function sharing(service: ComposeService): ComposeService {
   const { labels = {}, mode = '' } = service.deploy ?? {};
   const isFree = mode.startsWith('global') || (mode.endsWith('job') && !service.volumes?.length);
-  if (isFree || ['fast', 'patient'].includes(labels[skeinLabels.failover.key] ?? '')) return service;
+  if (isFree) return service;
   return { ...service, deploy: { ...service.deploy, labels: { [volumesLabel]: 'share', ...labels } } };
 }
 

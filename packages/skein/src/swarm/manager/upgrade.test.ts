@@ -130,14 +130,14 @@ test('a stack with a record stays as it is, and the services of 0.2.0 get the la
   cluster.deploy({ db: 1 }, { compose: true });
   cluster.scale('shop_db', 3);
   cluster.deploy({ db: 1, cache: 1 }, { ...unrecorded, stack: 'blog', policy: '' });
-  cluster.change('blog_cache', label('skein.failover', 'fast'));
+  cluster.change('blog_cache', label('skein.volumes', 'follow'));
   const before = cluster.service(cluster.id('shop_db'));
   makeOld(cluster);
   upgrade(cluster);
   assert.equal(cluster.service(before.id), before);
   assert.deepEqual(
     ['blog_db', 'blog_cache'].map((name) => labelsOf(cluster, name)['skein.volumes']),
-    ['share', undefined],
+    ['share', 'follow'],
   );
 });
 

@@ -18,10 +18,9 @@ export const slotTargetLabel = skeinLabels.slotTarget.key;
 const policies = skeinLabels.volumes.values;
 export type VolumePolicy = (typeof policies)[number];
 
-/** @param waitsByDefault the swarm's setting. It does not apply to a service that asks for failover. */
+/** @param waitsByDefault the swarm's setting. */
 export function volumePolicyOf(labels: Labels | undefined, waitsByDefault = false): VolumePolicy {
-  const waits = waitsByDefault && !['fast', 'patient'].includes(labels?.[skeinLabels.failover.key] ?? '');
-  return policies.find((policy) => policy === labels?.[volumesLabel]) ?? (waits ? 'wait' : 'follow');
+  return policies.find((policy) => policy === labels?.[volumesLabel]) ?? (waitsByDefault ? 'wait' : 'follow');
 }
 
 /** As `VolumeClaim.Kind`. */

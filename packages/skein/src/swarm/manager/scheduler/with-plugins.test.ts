@@ -104,7 +104,8 @@ test('a lost node that returns keeps its task', async () => {
 test('skein.failover replaces the task of a lost host, but not of one that answers', async () => {
   for (const scope of ['global', 'local'] as const) {
     await using cluster = clusterWith(scope);
-    const id = cluster.start(service('db', { policy: '', change: label('skein.failover', 'patient') }));
+    const policy = scope === 'local' ? 'follow' : '';
+    const id = cluster.start(service('db', { policy, change: label('skein.failover', 'patient') }));
     const [first] = cluster.holders(id);
     cluster.lose(first, { hostAnswers: true });
     assert.deepEqual(cluster.holders(id), [first]);

@@ -256,6 +256,20 @@ test('a task on NFS fails over, and without a record any number of tasks use it'
   assert.deepEqual([other.settle(), other.findings()], [runs('shop_web.1', 'shop_web.2'), []]);
 });
 
+test('skein.failover neither lets a task start without its volume, nor adds a writer', async () => {
+  for (const failover of ['fast', 'patient']) {
+    await using cluster = new WritingCluster(forms['a named volume']);
+    cluster.create(cluster.specOf('db', { policy: '', change: label('skein.failover', failover) }));
+    cluster.settle();
+    cluster.scale('db', 2);
+    assert.deepEqual(cluster.settle().running, ['db.1']);
+    cluster.scale('db', 1);
+    cluster.addNode('n2');
+    cluster.changeNode('n1', ({ status }) => status && Object.assign(status, { state: NodeStatus_State.DOWN }));
+    assert.deepEqual([cluster.settle().running, cluster.running()[0]?.nodeId], [['db.1'], 'n1']);
+  }
+});
+
 test('each case of the rule has run in the tests above', () => {
   const counts = [...(caseCounts.get(writersQuestion) ?? assert.fail())];
   assert.deepEqual(
