@@ -50,13 +50,14 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
   const nodeNetworks = parts.use(
     new NodeNetworks({ host: namespace, hostFirewall, stateDirectory, defaultId, events, logger }),
   );
+  const discovery = parts.use(localDiscovery(namespace));
   const network = new ContainerNetwork({
     stateDirectory: join(host.stateDirectory, 'containers'),
     host: namespace,
     namespaces: new ContainerNamespaces(`${host.namespaceDirectory}-containers`),
     overlay,
     nodeNetworks,
-    discovery: parts.use(localDiscovery(namespace)),
+    discovery,
     balancer: parts.use(createLoadBalancer({ logger, hostNamespace: namespace })),
     egress: parts.use(new Egress({ host: namespace, logger })),
     hostResolver: () => ({ nameservers: [], search: [], options: [] }),
@@ -66,7 +67,7 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
   await network.adopt(new Set(running));
   await network.setEgressRules(noRules);
   await underlay.join(host);
-  return { network, [Symbol.asyncDispose]: () => parts.disposeAsync() };
+  return { network, discovery, [Symbol.asyncDispose]: () => parts.disposeAsync() };
 }
 
 interface Scene {
@@ -197,6 +198,28 @@ test('networks are ordered by priority, internal ones last, and by name; a runni
   assert.deepEqual(namesIn(daemon), ['proxy', 'internal', 'app', 'zoo']);
   assert.equal(daemon.network.inspect()[0]?.service?.hidesClients, false);
   await daemon.network.down(spec.containerId);
+});
+
+test("a task with a grant searches its stack's own networks before shared ones", async (context) => {
+  await using daemon = await daemonOn(await scene(context, 'search'));
+  const attach = context.mock.method(daemon.discovery, 'attach');
+  const networks = ['a-shared', 'b-own', 'c-shared', 'd-own'].map(
+    (name, index): NetworkPlace => ({
+      kind: 'overlay',
+      network: { ...testNetwork(91 + index), name },
+      address: `10.77.${91 + index}.3/24`,
+      aliases: [],
+    }),
+  );
+  const searched = async (id: string, sharedNetworks: string[]) => {
+    const spec = specOf(id, { networks, service: { ...service, sharedNetworks } });
+    await daemon.network.up(spec);
+    await daemon.network.down(spec.containerId);
+    return attach.mock.calls.at(-1)?.arguments[0].networks.map(({ name }) => name);
+  };
+  assert.deepEqual(await searched('a', []), ['a-shared', 'b-own', 'c-shared', 'd-own']);
+  const shared = [testNetwork(91).id, testNetwork(93).id];
+  assert.deepEqual(await searched('b', shared), ['b-own', 'd-own', 'a-shared', 'c-shared']);
 });
 
 test('a task on an internal network answers at its port of mode host, and has no way out', async (context) => {
