@@ -1,4 +1,4 @@
-import { BlockList, isIPv6 } from 'node:net';
+import { BlockList, isIP, isIPv6 } from 'node:net';
 
 /** RFC 1918, RFC 4193, loopback and link-local. The range of carrier-grade NAT is shared with strangers. */
 const privateRanges = new BlockList();
@@ -11,5 +11,11 @@ privateRanges.addSubnet('fc00::', 7, 'ipv6');
 privateRanges.addSubnet('fe80::', 10, 'ipv6');
 privateRanges.addAddress('::1', 'ipv6');
 
-/** Skein sends plaintext to other addresses only if the user asks for it. */
 export const isPrivate = (address: string): boolean => privateRanges.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
+
+/**
+ * A node is public if its data path address is. It then sends plaintext only if the user asks for that.
+ * @returns false for text that names no host, such as the 0.0.0.0 that managers see for some nodes of dockerd.
+ */
+export const isPublic = (address: string): boolean =>
+  isIP(address) !== 0 && address !== '0.0.0.0' && !isPrivate(address);

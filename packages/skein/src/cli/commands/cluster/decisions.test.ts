@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ClusterVolume, SwarmNode } from '../../../base/engine-api/index.ts';
+import { partOf } from '../../../base/testing.ts';
+import type { Client } from '../../client/client.ts';
 import { allAddresses, checkInterface, chosenAddresses, interfaceObstacles } from './addresses.ts';
 import {
   clockObstacles,
@@ -192,15 +194,20 @@ describe('the network', () => {
     );
   });
 
-  test('an upgrade changes to WireGuard on a public address, unless the user has chosen VXLAN', () => {
-    const after = (Addr: string, DataPath?: string, flag?: DataPath) => {
-      const nodes = [{ Status: { Addr: '10.0.0.1' } }, { Status: { Addr } }];
-      return nextPath({ swarm: DataPath ? { DataPath } : {}, nodes }, flag)?.dataPath;
+  test('an upgrade changes to WireGuard on a public data path address, unless the user has chosen VXLAN', async () => {
+    const host = (name: string, address: string, dataPath: string) => {
+      const client = partOf<Client>({ text: async () => JSON.stringify({ node: { address, dataPath } }) });
+      return { name, daemon: { ask: <Result>(requests: (client: Client) => Promise<Result>) => requests(client) } };
     };
-    for (const address of ['203.0.113.2', '100.64.0.2', '2001:db8::2']) assert.equal(after(address), 'wireguard');
-    for (const address of ['172.31.1.6', 'fd00::2', '127.0.0.1', '0.0.0.0']) assert.equal(after(address), undefined);
-    for (const path of ['vxlan', 'wireguard']) assert.equal(after('203.0.113.2', path), undefined);
-    assert.equal(after('203.0.113.2', undefined, 'vxlan'), 'vxlan');
+    const after = async (dataPath: string, DataPath?: string, flag?: DataPath) => {
+      const hosts = [host('a', '203.0.113.1', '10.0.0.1'), host('b', '10.0.0.2', dataPath)];
+      return (await nextPath(DataPath ? { DataPath } : {}, hosts, flag))?.dataPath;
+    };
+    for (const address of ['203.0.113.2', '100.64.0.2', '2001:db8::2']) assert.equal(await after(address), 'wireguard');
+    for (const address of ['172.31.1.6', 'fd00::2', '127.0.0.1']) assert.equal(await after(address), undefined);
+    for (const path of ['vxlan', 'wireguard']) assert.equal(await after('203.0.113.2', path), undefined);
+    assert.equal(await after('203.0.113.2', undefined, 'vxlan'), 'vxlan');
+    await assert.rejects(after(''), /cannot tell whether b has a public address.*--data-path/);
   });
 
   test('a manager gets only connections to its own ports', () => {

@@ -1,6 +1,6 @@
 /** Checks hosts that are to form a swarm or to join one, and decides on their addresses and roles. */
 import type { Swarm, SwarmNode } from '../../../base/engine-api/index.ts';
-import { isPrivate } from '../../../base/network/private.ts';
+import { isPublic } from '../../../base/network/private.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { allAddresses, chosenAddresses, interfaceObstacles } from './addresses.ts';
@@ -83,7 +83,7 @@ export async function planJoin(context: Context, request: JoinRequest): Promise<
   const { managers, candidates } = chooseManagers(request);
   const lacksManagers = candidates.length >= wantedManagers && managers.length < wantedManagers;
   const others = existing?.nodes.filter((node) => !hosts.some((host) => nodeOf(host, [node]))) ?? [];
-  const isPublic = ![...network.addresses.values()].every(isPrivate);
+  const isExposed = [...network.addresses.values()].some(isPublic);
   const isFallback = !existing && !request.dataPath && network.dataPath === 'vxlan';
   const stepOf = (host: Surveyed): string => {
     const { server, facts } = host;
@@ -101,7 +101,7 @@ export async function planJoin(context: Context, request: JoinRequest): Promise<
       ...promoted.map((node) => `${nameOf(node)} becomes a manager`),
       network.dataPath === 'wireguard'
         ? 'WireGuard encrypts the traffic between the hosts'
-        : `the traffic between the hosts uses VXLAN on ${isPublic ? 'PUBLIC addresses' : 'their private network'}, and is not encrypted`,
+        : `the traffic between the hosts uses VXLAN on ${isExposed ? 'PUBLIC addresses' : 'their private network'}, and is not encrypted`,
     ],
     notes: [
       ...notesOn(hosts),

@@ -1,37 +1,64 @@
 /** The data path that a swarm gets at the end of `cluster upgrade`. */
-import { isIP } from 'node:net';
 import { CommandError } from '../../../base/command-error.ts';
+import { parseAnswer } from '../../../base/engine-api/common.ts';
+import type { Swarm } from '../../../base/engine-api/index.ts';
 import { errorText } from '../../../base/errors.ts';
-import { isPrivate } from '../../../base/network/private.ts';
+import { isPublic } from '../../../base/network/private.ts';
+import type { HostFacts } from '../../../observe/doctor/index.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { changeDataPath } from '../swarm/network.ts';
 import type { Daemon } from './daemon.ts';
-import { type Existing, readSwarm } from './join-plan.ts';
 import type { DataPath } from './network.ts';
-import { nameOf } from './roles.ts';
 
 /** Each of the phases may take minutes. */
 const changeMs = 30 * 60_000;
 
+interface Host {
+  readonly name: string;
+  readonly daemon: Pick<Daemon, 'ask'>;
+}
+
 /** @returns undefined if the swarm keeps what it has. `step` is for the plan. */
-export function nextPath(
-  { swarm, nodes }: Pick<Existing, 'swarm' | 'nodes'>,
+export async function nextPath(
+  swarm: Swarm,
+  hosts: readonly Host[],
   chosen: DataPath | undefined,
-): { dataPath: DataPath; step: string } | undefined {
+): Promise<{ dataPath: DataPath; step: string } | undefined> {
   if (chosen) return chosen === swarm.DataPath ? undefined : { dataPath: chosen, step: `use ${chosen} from now on` };
   if (swarm.DataPath) return undefined;
-  // The managers see 0.0.0.0 for some nodes of dockerd.
-  const isPublic = (address: string): boolean => isIP(address) !== 0 && address !== '0.0.0.0' && !isPrivate(address);
-  const exposed = nodes.find(({ Status }) => isPublic(Status?.Addr ?? ''));
+  const ends = await Promise.all(
+    hosts.map(async (host) => ({ name: host.name, address: await dataPathAddress(host) })),
+  );
+  const exposed = ends.find(({ address }) => isPublic(address));
   if (exposed === undefined) return undefined;
-  const why = `${nameOf(exposed)} has the public address ${exposed.Status?.Addr}`;
+  const why = `${exposed.name} has the public address ${exposed.address}`;
   return { dataPath: 'wireguard', step: `change to WireGuard, because ${why}. --data-path vxlan keeps the plaintext` };
 }
 
+/** The host itself is asked, because a node of 0.5.0 does not tell the managers. */
+async function dataPathAddress({ name, daemon }: Host): Promise<string> {
+  try {
+    const facts = parseAnswer<Partial<HostFacts>>(await daemon.ask((client) => client.text('GET', '/skein/facts')));
+    if (!facts?.node?.dataPath) throw new Error('its node is not running');
+    return facts.node.dataPath;
+  } catch (cause) {
+    const remedy = `see "${program} doctor", or choose with --data-path`;
+    throw new CommandError(`cannot tell whether ${name} has a public address (${errorText(cause)}): ${remedy}`, 1, {
+      cause,
+    });
+  }
+}
+
 /** It asks the swarm again, because only the new version tells whether the user has chosen VXLAN earlier. */
-export async function settlePath(context: Context, manager: Daemon, chosen: DataPath | undefined): Promise<void> {
-  const { dataPath } = nextPath(await readSwarm(manager), chosen) ?? {};
+export async function settlePath(
+  context: Context,
+  manager: Daemon,
+  hosts: readonly Host[],
+  chosen: DataPath | undefined,
+): Promise<void> {
+  const swarm = await manager.ask((client) => client.get('/swarm'));
+  const { dataPath } = (await nextPath(swarm, hosts, chosen)) ?? {};
   if (dataPath === undefined) return;
   context.out.write(`Changing the data path to ${dataPath}\n`);
   // The new leader may be encrypting the routing mesh.

@@ -59,7 +59,8 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   const keepers = due.filter(({ node, facts, deb }) => isManager(node) && facts.installed !== deb.version);
   out.write('Running the doctor\n');
   let report = await manager.ask((client) => examine(client, skip));
-  const path = nextPath(existing, dataPath);
+  const servers = hosts.map(({ server }) => server);
+  const path = await nextPath(existing.swarm, servers, dataPath);
   const steps = [
     ...[...packages.values()].map(({ source }) => `take Skein ${version} from ${source}`),
     ...keepers.map(({ server }) => `save the swarm's state on ${server.name}`),
@@ -75,7 +76,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   const notes = due.length === 0 ? ['all hosts have this version already'] : [];
   if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
-    await resumably(context, () => settlePath(context, manager, dataPath));
+    await resumably(context, () => settlePath(context, manager, servers, dataPath));
     out.write(`All hosts run Skein ${version} already.\n${originAdvice(sources)}`);
     teachManagers(context, existing.nodes);
     return await untilProxyIsUpgraded(context, manager);
@@ -100,7 +101,7 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
         throw error instanceof CommandError ? stoppedAt(member, due, error) : error;
       });
     }
-    await settlePath(context, manager, dataPath);
+    await settlePath(context, manager, servers, dataPath);
   });
   out.write(`${reportText(report)}All hosts run Skein ${version}.\n${updateAdvice(version)}`);
   teachManagers(context, existing.nodes);

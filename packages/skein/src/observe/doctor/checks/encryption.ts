@@ -1,6 +1,5 @@
 /** Encrypted networks: packets between the hosts that are lost, or not encrypted. */
-import { isIP } from 'node:net';
-import { isPrivate } from '../../../base/network/private.ts';
+import { isPublic } from '../../../base/network/private.ts';
 import type { ClusterFacts } from '../facts.ts';
 import { findingKind } from '../kind.ts';
 import type { Finding } from '../types.ts';
@@ -98,7 +97,7 @@ const plainInPublic = findingKind(
 );
 
 export function checkEncryption(view: View): Finding[] {
-  const inPublic = view.hosts.flatMap(({ node }) => (isIP(node.dataPath) && !isPrivate(node.dataPath) ? node : []));
+  const inPublic = view.hosts.flatMap(({ node }) => (isPublic(node.dataPath) ? node : []));
   const isExposed = view.snapshot.cluster?.isPlainByDefault && inPublic.length > 0 && view.hosts.length > 1;
   return [
     ...(isExposed ? [plainInPublic(inPublic)] : []),
