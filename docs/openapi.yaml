@@ -1554,6 +1554,9 @@ paths:
                 ManagerAddr:
                   default: ""
                   type: string
+                AllowPlaintext:
+                  default: false
+                  type: boolean
       responses:
         "200":
           description: Success.

@@ -67,12 +67,12 @@ test('two Debian 12 servers with public addresses become an encrypted cluster', 
     assert.doesNotMatch(await upgrade(), /WireGuard|data path/);
   });
 
-  await context.test('an upgrade changes a plain swarm with a public address to WireGuard', async () => {
+  await context.test('an upgrade changes a plain swarm with a public data path address to WireGuard', async () => {
     const [manager, worker] = servers;
     await worker.run('skein swarm leave');
-    // Only the address of the data path counts for `init`.
     await manager.run(`set -e; skein swarm leave --force
-      skein swarm init --advertise-addr 203.0.113.1 --data-path-addr ${manager.address}
+      skein swarm init --advertise-addr ${manager.address}
+      skein swarm readdress --data-path-addr 203.0.113.1 --allow-plaintext
       skein node update --label-add skein.ssh=ssh://root@node1 node1`);
     assert.match(await upgrade(), /node1 has the public address 203\.0\.113\.1.*The data path is wireguard/s);
   });

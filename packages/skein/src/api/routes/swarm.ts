@@ -41,7 +41,12 @@ const joinBody = goStruct({
   Availability: goString,
 });
 
-export const addressBody = goStruct({ AdvertiseAddr: goString, DataPathAddr: goString, ManagerAddr: goString });
+export const addressBody = goStruct({
+  AdvertiseAddr: goString,
+  DataPathAddr: goString,
+  ManagerAddr: goString,
+  AllowPlaintext: goBool,
+});
 
 export const networkBody = goStruct({ DataPath: goString, DataPathPort: goUint32, AddAddrPools: goStrings });
 
@@ -84,13 +89,18 @@ export function swarmRoutes(engine: Engine): Route[] {
       return empty(200);
     }),
     post('/skein/swarm/address', async (call) => {
-      const { AdvertiseAddr, DataPathAddr, ManagerAddr } = decodeBody(addressBody, await call.json(), 'AddressRequest');
+      const { AdvertiseAddr, DataPathAddr, ManagerAddr, AllowPlaintext } = decodeBody(
+        addressBody,
+        await call.json(),
+        'AddressRequest',
+      );
       if (!AdvertiseAddr && !DataPathAddr && !ManagerAddr)
         throw invalid('give at least one of --advertise-addr, --data-path-addr and --manager-addr');
       await node.changeAddress({
         advertiseAddress: AdvertiseAddr,
         dataPathAddress: DataPathAddr,
         managerAddress: ManagerAddr,
+        allowsPlaintext: AllowPlaintext,
       });
       return empty(200);
     }),

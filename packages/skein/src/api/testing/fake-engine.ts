@@ -211,7 +211,7 @@ class FakeNetworking {
       flush: () => {},
       pauseRepairs: () => {},
       setCachesFlows: () => {},
-      hostNetwork: () => ({ subnets: [], gatewaySubnet: '', mtu: 1500, wireguardMtu: 1440 }),
+      hostNetwork: (address) => ({ address, subnets: [], gatewaySubnet: '', mtu: 1500, wireguardMtu: 1440 }),
       hasIpv6: () => false,
       [Symbol.asyncDispose]: async () => {},
     };

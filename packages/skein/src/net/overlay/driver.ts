@@ -291,6 +291,7 @@ class Driver implements OverlayDriver {
   hostNetwork(address: string): HostNetwork {
     const { namespace } = this.#host;
     return {
+      address,
       subnets: [...new Set([...(this.#nameservers?.() ?? []), ...foreignSubnets(namespace)])],
       gatewaySubnet: this.#gateway.subnet() ?? '',
       mtu: linkMtu(namespace, address) ?? 0,

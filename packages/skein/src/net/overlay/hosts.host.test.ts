@@ -21,7 +21,7 @@ test('no route of a host keeps its containers from an overlay network', async ()
   const b = await right.driver.attach(testContainer('bb', 4, [testNetwork(8)]));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.8.4'));
   assert.deepEqual(left.driver.hostNetwork(left.vtep), {
-    ...{ subnets: ['192.0.2.0/24'], gatewaySubnet: '172.18.0.0/16' },
+    ...{ address: left.vtep, subnets: ['192.0.2.0/24'], gatewaySubnet: '172.18.0.0/16' },
     ...{ mtu: 1500, wireguardMtu: 1440 },
   });
 });

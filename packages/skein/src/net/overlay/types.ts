@@ -207,6 +207,8 @@ export interface EncryptionReport {
 
 /** The host's own network, as the managers need it to choose subnets and MTUs. */
 export interface HostNetwork {
+  /** Its data path address. */
+  readonly address: string;
   /** The subnets on links of other programs (CIDR), and the plain addresses of DNS servers. */
   readonly subnets: string[];
   /** The subnet that docker_gwbridge has or will get; '' if there is none left. */

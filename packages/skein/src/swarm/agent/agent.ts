@@ -12,6 +12,7 @@ import { awaitMoves } from './shutdown.ts';
 import { StatusReporter } from './status-reporter.ts';
 import { openTaskDatabase, type TaskDatabase } from './task-database.ts';
 import type { AttachmentRequest, Executor } from './types.ts';
+import { VxlanMark } from './vxlan-mark.ts';
 import { Worker } from './worker.ts';
 
 /** How long leaving waits until the tasks are removed. */
@@ -83,7 +84,8 @@ export class Agent {
       started: (task) => this.#sessions.session?.taskStarted(task),
       handedOver: readHandover(options.stateDirectory, logger),
     });
-    this.#settings = new SessionSettings({ executor, identity, managers, logger });
+    const vxlanMark = new VxlanMark(options.stateDirectory);
+    this.#settings = new SessionSettings({ executor, identity, managers, vxlanMark, logger });
     this.#sessions = new SessionLoop({
       executor,
       identity,

@@ -6,3 +6,4 @@ export { Agent } from './agent.ts';
 export { removeHandover, writeHandover } from './handover.ts';
 export { KnownManagers, knownManagersPath } from './managers.ts';
 export * from './types.ts';
+export { VxlanMark } from './vxlan-mark.ts';

@@ -11,6 +11,7 @@ import { FakeExecutor } from './testing.ts';
 
 const settingsOf = (executor: FakeExecutor): SessionSettings =>
   new SessionSettings({
+    vxlanMark: { store: () => {} },
     executor,
     identity: partOf<NodeIdentity>({ credentials: partOf<Credentials>({ role: 'swarm-worker' }) }),
     managers: partOf<KnownManagers>({ replace: async () => undefined }),

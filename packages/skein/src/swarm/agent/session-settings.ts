@@ -7,11 +7,13 @@ import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../../base/s
 import { type CertificateRole, managerRole, type NodeIdentity, workerRole } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
 import type { Executor } from './types.ts';
+import type { VxlanMark } from './vxlan-mark.ts';
 
 export interface SessionSettingsOptions {
   readonly executor: Executor;
   readonly identity: NodeIdentity;
   readonly managers: KnownManagers;
+  readonly vxlanMark: Pick<VxlanMark, 'store'>;
   readonly logger: Logger;
 }
 
@@ -80,7 +82,10 @@ export class SessionSettings {
     }
     const hasPath = await this.#applyDataPath(message);
     const hasKeys = hasPath && (await this.#applyKeys(message.networkBootstrapKeys));
-    this.#unapplied = hasManagers && hasNode && hasKeys ? undefined : message;
+    const hasChoice = await this.#attempt('choice of VXLAN', async () =>
+      this.#options.vxlanMark.store(message.hasChosenVxlan),
+    );
+    this.#unapplied = hasManagers && hasNode && hasKeys && hasChoice ? undefined : message;
   }
 
   /** A new session repeats the list: a manager that has left the gossip and is back does not know where the others are. */

@@ -94,7 +94,7 @@ export interface ManagerOptions {
     readonly isNewNode: boolean;
   };
   /** Continues as the only manager, with everything that it knows. `dataPathHost` is as in `WireguardOffer`. */
-  readonly forceNewCluster?: { readonly dataPathHost: string };
+  readonly forceNewCluster?: { readonly dataPathHost: string; readonly choosesVxlan: boolean };
   /** Called once if the other managers removed this one. */
   readonly onExpelled?: (reason: string) => void;
 }
@@ -143,7 +143,7 @@ export class Manager implements AsyncDisposable {
     const { store } = replication;
     peers.follow(store);
     if (options.newCluster) createCluster(store, options, options.newCluster);
-    if (options.forceNewCluster) continueAlone(store, identity.nodeId, options.forceNewCluster.dataPathHost);
+    if (options.forceNewCluster) continueAlone(store, identity.nodeId, options.forceNewCluster);
     // One of several managers gets what it lacks from the others.
     if (restore && replication.state === 'alone') {
       beginRestoreWait(store, identity.nodeId);
@@ -351,8 +351,14 @@ function readOnly(store: Store): ControlOptions['store'] {
  * The other managers are lost or belong to the former cluster. Their nodes stay, as workers. This host may have another
  * address than before.
  */
-function continueAlone(store: Store, ownId: string, dataPathHost: string): void {
+function continueAlone(
+  store: Store,
+  ownId: string,
+  { dataPathHost, choosesVxlan }: NonNullable<ManagerOptions['forceNewCluster']>,
+): void {
   store.update((tx) => {
+    if (choosesVxlan)
+      for (const cluster of tx.list('cluster')) tx.update('cluster', { ...cluster, hasChosenVxlan: true });
     for (const stored of tx.list('node')) {
       const node = clone(NodeSchema, stored);
       if (node.id === ownId) node.wireguardAddr = node.wireguardKey.length > 0 ? dataPathHost : '';

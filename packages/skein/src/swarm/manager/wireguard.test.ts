@@ -3,9 +3,16 @@ import { isIPv6 } from 'node:net';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { newObjectId } from '../../base/index.ts';
-import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { ClusterSchema, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TestCluster } from './testing/cluster.ts';
-import { innerAddress, wireguardMetadata, wireguardNodes, wireguardOffer } from './wireguard.ts';
+import {
+  exposureMetadata,
+  innerAddress,
+  refuseExposure,
+  wireguardMetadata,
+  wireguardNodes,
+  wireguardOffer,
+} from './wireguard.ts';
 
 const offer = { publicKey: Buffer.alloc(32, 7), address: '192.0.2.9' };
 
@@ -41,4 +48,15 @@ test('the nodes that have connected are listed, with the address that they chose
   });
   const nodes = cluster.store.view(wireguardNodes).map(({ nodeId, endpoint }) => `${nodeId} ${endpoint}`);
   assert.deepEqual(nodes.sort(), ['chosen 192.0.2.9', 'seen 198.51.100.1']);
+});
+
+test('a plain swarm takes a public node only if the data path of another one is public', () => {
+  const joinBeside = (addr: string, address?: string) => () => {
+    const member = create(NodeSchema, { status: { addr }, description: { hostNetwork: { address } } });
+    refuseExposure(create(ClusterSchema), [member], new Headers(exposureMetadata('203.0.113.9')));
+  };
+  assert.throws(joinBeside('203.0.113.1', '10.0.0.1'), /203\.0\.113\.9 is public/);
+  assert.throws(joinBeside('0.0.0.0'), /203\.0\.113\.9 is public/);
+  assert.doesNotThrow(joinBeside('10.0.0.1', '203.0.113.1'));
+  assert.doesNotThrow(joinBeside('203.0.113.1'));
 });

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { isIP, SocketAddress } from 'node:net';
 import { create } from '@bufbuild/protobuf';
 import { invalid, SkeinError } from '../../base/index.ts';
-import { isPrivate } from '../../base/network/private.ts';
+import { isPublic } from '../../base/network/private.ts';
 import { type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Cluster, Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { wireguardPrefix } from '../../net/overlay/vxlan/ends.ts';
@@ -34,16 +34,19 @@ export const wireguardMetadata = ({ publicKey, address }: WireguardOffer): Recor
 
 /** @returns the metadata with which a node tells that its data path address is public. */
 export const exposureMetadata = (address: string): Record<string, string> =>
-  isPrivate(address) ? {} : { [joining.exposed]: address };
+  isPublic(address) ? { [joining.exposed]: address } : {};
 
 /** Nobody has asked for plaintext on public addresses in such a swarm. */
 export const isPlainByDefault = ({ wireguard, hasChosenVxlan }: Cluster): boolean => !wireguard && !hasChosenVxlan;
 
+/** dockerd and 0.5.0 do not report it, so the address that the managers see stands in. */
+const dataPathAddress = ({ description, status }: Node): string =>
+  description?.hostNetwork?.address || (status?.addr ?? '');
+
 /** @throws SkeinError FailedPrecondition if the joining node would be the first to get plaintext at a public address. */
 export function refuseExposure(cluster: Cluster, nodes: readonly Node[], metadata: Headers): void {
   const address = metadata.get(joining.exposed) ?? '';
-  const isExposed = nodes.some(({ status }) => isReachable(status?.addr ?? '') && !isPrivate(status?.addr ?? ''));
-  if (!isReachable(address) || !isPlainByDefault(cluster) || isExposed) return;
+  if (!isPublic(address) || !isPlainByDefault(cluster) || nodes.map(dataPathAddress).some(isPublic)) return;
   throw new SkeinError(
     'FailedPrecondition',
     `the address ${address} is public, and this swarm sends plaintext: run "skein swarm update --data-path wireguard" on a manager, and join again. With "--data-path vxlan" instead, the plaintext stays`,

@@ -8,6 +8,7 @@ const addressCheckMs = 5_000;
 
 interface WatchedNode extends Pick<MembershipContext, 'logger' | 'closing'> {
   state(): MembershipState | undefined;
+  mayBePublic(): boolean;
   /** Continues with the host's new address. */
   move(from: MembershipState, to: MembershipState): Promise<void>;
 }
@@ -40,7 +41,8 @@ export class AddressWatch {
     const state = this.#node.state();
     const problem = state ? addressProblem(state) : '';
     // An address may be gone for a moment while DHCP renews it.
-    const next = state && problem && this.#lacksAddress ? await withReplacedAddress(state) : undefined;
+    const next =
+      state && problem && this.#lacksAddress ? await withReplacedAddress(state, this.#node.mayBePublic()) : undefined;
     if (problem && !this.#lacksAddress) this.#node.logger.warn(problem);
     this.#lacksAddress = problem !== '';
     if (state && next) await this.#node.move(state, next);

@@ -1,8 +1,16 @@
 import assert from 'node:assert/strict';
-import type { NetworkInterfaceInfo } from 'node:os';
+import { syncBuiltinESMExports } from 'node:module';
+import os, { type NetworkInterfaceInfo } from 'node:os';
 import { test } from 'node:test';
+import { silentLogger } from '../../base/index.ts';
 import { partOf } from '../../base/testing.ts';
-import { addressProblem, withChangedAddress, withLinks } from './current-address.ts';
+import {
+  addressProblem,
+  withChangedAddress,
+  withCurrentAddress,
+  withLinks,
+  withReplacedAddress,
+} from './current-address.ts';
 import type { MembershipState } from './state.ts';
 
 const host = (...addresses: string[]) => ({
@@ -37,6 +45,30 @@ test('a new address keeps the port and a separate data path, and moves what was 
     '10.0.0.9:2377',
     '10.0.0.1:2377',
   ]);
+});
+
+test('a private node of a plain swarm follows no public address, while it runs or when it starts', async (t) => {
+  const interfaces = t.mock.method(os, 'networkInterfaces');
+  syncBuiltinESMExports();
+  t.after(() => {
+    interfaces.mock.restore();
+    syncBuiltinESMExports();
+  });
+  // A start waits for the former address.
+  let now = 0;
+  t.mock.method(performance, 'now', () => (now += 60_000));
+  for (const [from, to, mayBePublic, expected] of [
+    ['10.0.0.2', '10.0.0.3', false, '10.0.0.3'],
+    ['10.0.0.2', '203.0.113.3', false, '10.0.0.2'],
+    ['10.0.0.2', '203.0.113.3', true, '203.0.113.3'],
+    ['203.0.113.2', '203.0.113.3', false, '203.0.113.3'],
+  ] as const) {
+    const state = withLinks({ ...member(from), managers: [], choosesAddress: true }, host(from));
+    interfaces.mock.mockImplementation(() => host(to));
+    const running = (await withReplacedAddress(state, mayBePublic)) ?? state;
+    const started = await withCurrentAddress(state, mayBePublic, silentLogger(), t.signal);
+    assert.deepEqual([running.addresses.dataPath, started.addresses.dataPath], [expected, expected]);
+  }
 });
 
 test('addresses that cannot work are refused', () => {

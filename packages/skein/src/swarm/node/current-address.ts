@@ -3,6 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { errorText, invalid, type Logger } from '../../base/index.ts';
+import { isPublic } from '../../base/network/private.ts';
 import {
   addressTowards,
   dataPathHost,
@@ -14,7 +15,7 @@ import {
   parseHostPort,
   resolveAddresses,
 } from './addresses.ts';
-import { addressLost } from './errors.ts';
+import { addressLost, plaintextInPublic } from './errors.ts';
 import type { MembershipState } from './state.ts';
 import type { AddressChange } from './types.ts';
 
@@ -28,11 +29,25 @@ export function choosesAddress(advertiseAddress: string): boolean {
 }
 
 /**
+ * @param mayBePublic whether the swarm has WireGuard, or its user has accepted plaintext.
+ * @throws SkeinError FailedPrecondition with `remedy` if a private node would begin to send plaintext at a public address.
+ */
+export function refuseBecomingPublic(
+  from: NodeAddresses,
+  to: NodeAddresses,
+  mayBePublic: boolean,
+  remedy: string,
+): void {
+  if (!mayBePublic && isPublic(to.dataPath) && !isPublic(from.dataPath)) throw plaintextInPublic(to.dataPath, remedy);
+}
+
+/**
  * @returns the membership with the host's new address, if it has lost the one that it advertised, for example because a DHCP
  * server gave it another one. An address that the user chose stays.
  */
 export async function withCurrentAddress(
   state: MembershipState,
+  mayBePublic: boolean,
   logger: Logger,
   signal: AbortSignal,
 ): Promise<MembershipState> {
@@ -44,7 +59,7 @@ export async function withCurrentAddress(
       continue;
     }
     try {
-      const next = await newAddresses(state);
+      const next = await newAddresses(state, mayBePublic);
       logger.warn({ former: addresses.advertise.host, address: next.advertise.host }, 'this host has a new address');
       return { ...state, addresses: next };
     } catch (error) {
@@ -55,14 +70,16 @@ export async function withCurrentAddress(
   return state;
 }
 
-async function newAddresses({ addresses, managers }: MembershipState): Promise<NodeAddresses> {
+async function newAddresses({ addresses, managers }: MembershipState, mayBePublic: boolean): Promise<NodeAddresses> {
   const { listen, advertise } = addresses;
   const own = formatHostPort(advertise);
   const other = managers.find((manager) => manager !== own);
   const host = other === undefined ? '' : await addressTowards(other);
   const listenAddress = formatHostPort(listen.host === advertise.host ? { ...listen, host: '0.0.0.0' } : listen);
   const dataPathAddress = addresses.dataPath === advertise.host ? '' : addresses.dataPath;
-  return resolveAddresses({ listenAddress, advertiseAddress: host, dataPathAddress });
+  const next = resolveAddresses({ listenAddress, advertiseAddress: host, dataPathAddress });
+  refuseBecomingPublic(addresses, next, mayBePublic, 'run "skein swarm readdress"');
+  return next;
 }
 
 function linkOf(address: string, interfaces: Interfaces = networkInterfaces()): string | undefined {
@@ -93,12 +110,15 @@ export function addressProblem(
  * @returns the membership with the address that replaced a lost one, if the node chose it. It has to be on the same link: while
  * a private link is down, the swarm's traffic must not move to a public one.
  */
-export async function withReplacedAddress(state: MembershipState): Promise<MembershipState | undefined> {
+export async function withReplacedAddress(
+  state: MembershipState,
+  mayBePublic: boolean,
+): Promise<MembershipState | undefined> {
   const { host } = state.addresses.advertise;
   const link = state.links?.[host];
   if (state.choosesAddress !== true || link === undefined || linkOf(host) !== undefined) return undefined;
-  // Without a single new address, `addressProblem` tells the user what to do.
-  const addresses = await newAddresses(state).catch(() => undefined);
+  // Without a single new address that it may use, `addressProblem` tells the user what to do.
+  const addresses = await newAddresses(state, mayBePublic).catch(() => undefined);
   const next = addresses?.advertise.host ?? '';
   return addresses && linkOf(next) === link && isIP(next) === isIP(host) ? { ...state, addresses } : undefined;
 }

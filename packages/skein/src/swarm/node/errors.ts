@@ -89,6 +89,9 @@ export const lockedManagerLeaves = () =>
 export const addressLost = (address: string, flag: string): string =>
   `this host no longer has the address ${address}, so other nodes cannot reach it: restore the address, or run "skein swarm readdress ${flag} NEW_ADDRESS"`;
 
+export const plaintextInPublic = (address: string, remedy: string): SkeinError =>
+  new SkeinError('FailedPrecondition', `the address ${address} is public, and this swarm sends plaintext: ${remedy}`);
+
 export const noSessionYet = (lastError: string) =>
   new SkeinError(
     'Unavailable',

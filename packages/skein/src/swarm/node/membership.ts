@@ -56,7 +56,7 @@ export type ManagerBeginning =
   | { readonly kind: 'new'; readonly cluster: NewClusterOptions }
   | { readonly kind: 'join' }
   | { readonly kind: 'resume' }
-  | { readonly kind: 'force-new' };
+  | { readonly kind: 'force-new'; readonly choosesVxlan: boolean };
 
 /** A running member of a swarm: identity, agent, and manager while it is one. */
 export class Membership implements AsyncDisposable {
@@ -246,7 +246,9 @@ export class Membership implements AsyncDisposable {
       ...(beginning.kind === 'new' && {
         newCluster: { ...beginning.cluster, hostNetwork: this.#context.hostNetwork?.(addresses.dataPath) },
       }),
-      ...(beginning.kind === 'force-new' && { forceNewCluster: { dataPathHost: dataPathHost(addresses) } }),
+      ...(beginning.kind === 'force-new' && {
+        forceNewCluster: { dataPathHost: dataPathHost(addresses), choosesVxlan: beginning.choosesVxlan },
+      }),
       ...(beginning.kind === 'join' && {
         join: {
           addresses: known,

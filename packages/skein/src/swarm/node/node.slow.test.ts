@@ -7,6 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../base/index.ts';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
+import { VxlanMark } from '../agent/index.ts';
+import { agentDirectory, readMembership } from './state.ts';
 import { openNode, request, stopUntilExpired } from './testing.ts';
 import type { SwarmNode } from './types.ts';
 
@@ -74,6 +76,41 @@ test('a node with a public address joins a plain swarm only after that has chose
   await manager.control().changeNetwork({ addressPools: [], wireguard: false });
   await join();
   assert.equal(worker.status().localNodeState, 'active');
+});
+
+const toPublic = { advertiseAddress: '', dataPathAddress: '203.0.113.9', managerAddress: '' };
+
+test('a node of a plain swarm gets a public address only on request, also while no manager answers', async (t) => {
+  const [{ node: manager }, { node: worker, stateDirectory }] = [await openNode(t), await openNode(t)];
+  await manager.init({ ...request, listenAddress: '127.0.0.1:23791', usesWireguard: undefined });
+  const joinToken = manager.control().cluster().rootCa?.joinTokens?.worker ?? '';
+  await worker.join({ ...request, listenAddress: '127.0.0.1:23792', remoteAddresses: ['127.0.0.1:23791'], joinToken });
+  const stored = () => readMembership(stateDirectory)?.addresses.dataPath;
+  for (const node of [manager, worker])
+    await assert.rejects(node.changeAddress(toPublic), /113\.9 is public.*--data-path wireguard.*--allow-plaintext/);
+  assert.equal(stored(), '127.0.0.1');
+  await worker.changeAddress({ ...toPublic, allowsPlaintext: true });
+  assert.equal(stored(), '203.0.113.9');
+  await worker.changeAddress({ ...toPublic, dataPathAddress: '10.0.0.9' });
+
+  manager.control().changeNetwork({ addressPools: [], wireguard: false });
+  await eventually('the worker knows the choice', () => new VxlanMark(agentDirectory(stateDirectory)).isSet);
+  await manager[Symbol.asyncDispose]();
+  await worker[Symbol.asyncDispose]();
+  const { node: restarted } = await openNode(t, { stateDirectory });
+  const waiting = restarted.changeAddress(toPublic);
+  await eventually('the address is stored', () => stored() === '203.0.113.9');
+  await Promise.all([assert.rejects(waiting, { name: 'AbortError' }), restarted[Symbol.asyncDispose]()]);
+});
+
+test('--force-new-cluster moves a plain swarm to a public address only with --data-path vxlan', async (t) => {
+  const { node } = await openNode(t);
+  const plain = { ...request, listenAddress: '127.0.0.1:23793', usesWireguard: undefined };
+  await node.init(plain);
+  const moved = { ...plain, forceNewCluster: true, dataPathAddress: '203.0.113.9' };
+  await assert.rejects(node.init(moved), /113\.9 is public.*--force-new-cluster --data-path vxlan/);
+  await node.init({ ...moved, usesWireguard: false });
+  assert.equal(node.control().cluster().hasChosenVxlan, true);
 });
 
 test('--force-new-cluster does not change to WireGuard', async (t) => {

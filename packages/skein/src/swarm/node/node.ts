@@ -2,16 +2,23 @@ import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff, errorText, invalid, paces, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
-import { isPrivate } from '../../base/network/private.ts';
+import { isPublic } from '../../base/network/private.ts';
+import { VxlanMark } from '../agent/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
-import { isNotPromoted, type WireguardOffer } from '../manager/index.ts';
+import { isNotPromoted, isPlainByDefault, type WireguardOffer } from '../manager/index.ts';
 import type { ClusterLogs, Control } from '../manager/types.ts';
 import { killStrayEtcd } from '../replication/index.ts';
 import { AddressWatch } from './address-watch.ts';
 import { dataPathHost, localAddress, managerAddress, type NodeAddresses, resolveAddresses } from './addresses.ts';
 import { backup, checkBackupFiles, removeUnfinishedBackups } from './backup.ts';
-import { choosesAddress, withChangedAddress, withCurrentAddress, withLinks } from './current-address.ts';
+import {
+  choosesAddress,
+  refuseBecomingPublic,
+  withChangedAddress,
+  withCurrentAddress,
+  withLinks,
+} from './current-address.ts';
 import { advertisedTo, checkDataPathPort, enrol, leavingIdentity, newCluster, sessionTimeoutMs } from './enrolment.ts';
 import {
   alreadyInSwarm,
@@ -31,6 +38,7 @@ import {
 import { KeyHolder } from './key-holder.ts';
 import { type ManagerBeginning, Membership, type MembershipContext } from './membership.ts';
 import {
+  agentDirectory,
   certificateDirectory,
   clearIntentions,
   hasOrphanedFiles,
@@ -49,6 +57,9 @@ import { ensureWireguardKey, readWireguardKey } from './wireguard-key.ts';
 const initWithVxlan = 'To send plaintext between nodes instead, run "skein swarm init --data-path vxlan"';
 const updateToVxlan =
   'To send plaintext between nodes instead, run "skein swarm update --data-path vxlan" on a manager';
+const encrypt = 'run "skein swarm update --data-path wireguard" on a manager';
+const readdressInPublic = `${encrypt} first. That needs all nodes: if this one has lost its address, add --allow-plaintext, and change to WireGuard right afterwards`;
+const recoverInPublic = `give a private --data-path-addr, or accept plaintext with "skein swarm init --force-new-cluster --data-path vxlan". When the nodes are back, ${encrypt}`;
 const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */
 const majorityTimeoutMs = 5_000;
@@ -89,7 +100,8 @@ class Node implements SwarmNode {
     this.#keys = new KeyHolder(context.stateDirectory);
     this.#context = { ...context, keys: this.#keys, closing: this.#closing.signal };
     const move = (from: MembershipState, to: MembershipState) => this.#move(from, to);
-    this.#addresses = new AddressWatch({ ...this.#context, state: () => this.#phase.state, move });
+    const mayBePublic = () => this.#mayBePublic();
+    this.#addresses = new AddressWatch({ ...this.#context, state: () => this.#phase.state, mayBePublic, move });
   }
 
   get #phase(): Phase {
@@ -133,7 +145,7 @@ class Node implements SwarmNode {
       checkDataPathPort(request.dataPathPort);
       const place = { addresses, managers: [], choosesAddress: choosesAddress(request.advertiseAddress) };
       return this.#becomeMember(place, async () => {
-        const { usesWireguard = !isPrivate(addresses.dataPath) } = request;
+        const { usesWireguard = isPublic(addresses.dataPath) } = request;
         const wayOut = request.usesWireguard
           ? initWithVxlan
           : `The address ${addresses.dataPath} is public. ${initWithVxlan}`;
@@ -160,7 +172,9 @@ class Node implements SwarmNode {
       managers: [],
       choosesAddress: choosesAddress(request.advertiseAddress),
     };
-    const membership = await this.#restart(state, { kind: 'force-new' });
+    const choosesVxlan = request.usesWireguard === false;
+    refuseBecomingPublic(current.addresses, state.addresses, choosesVxlan || this.#mayBePublic(), recoverInPublic);
+    const membership = await this.#restart(state, { kind: 'force-new', choosesVxlan });
     if (await this.#hasSession(membership)) return membership.identity.nodeId;
     const error = managerUnreachable(localAddress(state.addresses.listen), membership.agent.status().lastError);
     this.#failed(error);
@@ -187,9 +201,20 @@ class Node implements SwarmNode {
       if (!this.#phase.state) throw notInSwarm();
       if (this.#phase.kind === 'locked') throw swarmLocked();
       const usesWireguard = readWireguardKey(this.#context.stateDirectory) !== undefined;
-      return this.#restart(withChangedAddress(this.#phase.state, change, usesWireguard));
+      const next = withChangedAddress(this.#phase.state, change, usesWireguard);
+      const mayBePublic = change.allowsPlaintext || this.#mayBePublic();
+      refuseBecomingPublic(this.#phase.state.addresses, next.addresses, mayBePublic, readdressInPublic);
+      return this.#restart(next);
     });
     if (!(await this.#hasSession(membership))) throw noSessionYet(membership.agent.status().lastError);
+  }
+
+  /** @returns whether the swarm has WireGuard, or its user has chosen VXLAN. A restored manager only has its store. */
+  #mayBePublic(): boolean {
+    const { stateDirectory } = this.#context;
+    const cluster = this.#phase.membership?.manager?.control.cluster();
+    if (cluster) return !isPlainByDefault(cluster);
+    return readWireguardKey(stateDirectory) !== undefined || new VxlanMark(agentDirectory(stateDirectory)).isSet;
   }
 
   #move(from: MembershipState, to: MembershipState): Promise<void> {
@@ -420,7 +445,8 @@ class Node implements SwarmNode {
   }
 
   async #start(stored: MembershipState, beginning?: ManagerBeginning): Promise<Membership> {
-    const state = withLinks(await withCurrentAddress(stored, this.#context.logger, this.#closing.signal));
+    const { logger, closing } = this.#context;
+    const state = withLinks(await withCurrentAddress(stored, this.#mayBePublic(), logger, closing));
     if (state !== stored) await writeMembership(this.#context.stateDirectory, state);
     const identity = await NodeIdentity.load(this.#identityContext());
     if (!identity)

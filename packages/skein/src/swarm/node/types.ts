@@ -46,6 +46,8 @@ export interface AddressChange {
   readonly dataPathAddress: string;
   /** Where a manager is now, if none has its former address. */
   readonly managerAddress: string;
+  /** The user accepts plaintext at a public address. */
+  readonly allowsPlaintext?: boolean;
 }
 
 export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked';

@@ -106,6 +106,13 @@ export declare type SessionMessage = Message<"docker.swarmkit.v1.SessionMessage"
    * @generated from field: google.protobuf.Duration patience = 1003;
    */
   patience?: Duration | undefined;
+
+  /**
+   * Skein's own: as in Cluster.
+   *
+   * @generated from field: bool has_chosen_vxlan = 1004;
+   */
+  hasChosenVxlan: boolean;
 };
 
 /**

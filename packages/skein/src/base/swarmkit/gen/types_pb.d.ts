@@ -475,6 +475,13 @@ export declare type HostNetwork = Message<"docker.swarmkit.v1.HostNetwork"> & {
    * @generated from field: uint32 wireguard_mtu = 4;
    */
   wireguardMtu: number;
+
+  /**
+   * Its data path address.
+   *
+   * @generated from field: string address = 5;
+   */
+  address: string;
 };
 
 /**

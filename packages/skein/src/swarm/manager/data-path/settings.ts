@@ -9,10 +9,15 @@ import { isEncrypted, sharedNetworks } from './shared-networks.ts';
 export function dataPathSettings(
   tx: ReadTransaction,
   cluster: Cluster,
-): Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dataPathChange'> {
+): Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dataPathChange' | 'hasChosenVxlan'> {
   const change = runningChange(cluster);
   const hasTunnels = cluster.wireguard || change?.from?.wireguard || change?.to?.wireguard;
   const shared = Object.fromEntries(sharedNetworks(tx).map((network) => [network.id, isEncrypted(network)]));
   const dataPath = { ...currentPath(cluster), sharedNetworks: shared };
-  return { tunnel: hasTunnels ? wireguardNodes(tx) : [], dataPath, dataPathChange: change };
+  return {
+    tunnel: hasTunnels ? wireguardNodes(tx) : [],
+    dataPath,
+    dataPathChange: change,
+    hasChosenVxlan: cluster.hasChosenVxlan,
+  };
 }
