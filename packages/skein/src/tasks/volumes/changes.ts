@@ -2,13 +2,16 @@
  * Finds what has changed in a volume. rsync goes by size and modification time, and so misses some changes: those right after it
  * has read a file, those of programs that restore the time, and directories that change places.
  */
+import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import * as z from 'zod';
 import { identityShape, type VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import type { Volume } from '../../runtime/container/types.ts';
 import { type Channel, sendStream, volumeFrames } from '../../swarm/rpc/index.ts';
+import { isSharedStorage } from '../../swarm/spec/index.ts';
 import { nameEncoding } from './beneath.ts';
 import { flush, run, start, untilEnded } from './executables.ts';
 
@@ -31,7 +34,8 @@ export const offerShape = z.object({
 });
 export type Offer = z.infer<typeof offerShape>;
 
-const findIn = (path: string, ...words: string[]): string[] => ['find', path, '-ignore_readdir_race', ...words];
+/** A user may have linked the volume's directory to another disk. */
+const findIn = (path: string, ...words: string[]): string[] => ['find', '-H', path, '-ignore_readdir_race', ...words];
 const timeOf = (ms: number): string => `@${ms / 1000}`;
 
 async function sendOutput(channel: Channel, words: readonly string[]): Promise<void> {
@@ -154,4 +158,31 @@ export async function hasChangedSince(
 ): Promise<boolean> {
   // The time is rounded down to a millisecond.
   return (await run(findIn(path, '-newerct', timeOf(since + 1), '-printf', 'x', '-quit'), signal)) !== '';
+}
+
+/**
+ * Notes the state of a directory, without comparing any clocks.
+ * @returns a function that tells whether anything has changed since this one returned.
+ */
+export async function watchChanges(path: string, signal: AbortSignal): Promise<() => Promise<boolean>> {
+  const type = await run(['stat', '--file-system', '--format=%T', path], signal);
+  // Inodes in memory show no write to a mapped file, and cached inodes show none of another host.
+  const hidesWrites = isSharedStorage(type) || /^(tmpfs|ramfs|fuse|v9fs)/.test(type);
+  const contents = hidesWrites ? ['-type', 'f', '-exec', 'cksum', '{}', '+'] : [];
+  const digest = async (): Promise<string> => {
+    const { stdin, stdout, ended } = start(findIn(path, '-printf', '%i %C@ %s %P\\0', ...contents), signal);
+    stdin.end();
+    const hash = createHash('sha256');
+    for await (const chunk of untilEnded(stdout, ended)) hash.update(chunk);
+    return hash.digest('hex');
+  };
+  const before = await digest();
+  // After the pause, a write gets a time that the digest lacks. After the flush, so does a write to a mapped file.
+  await sleep(timeMarginMs, undefined, { signal });
+  await flush(path, signal);
+  return async () => {
+    // ZFS notes the write to a mapped file only now.
+    await flush(path, signal);
+    return (await digest()) !== before;
+  };
 }
