@@ -4270,6 +4270,77 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/StrainFacts"
+        rescues:
+          type: array
+          items:
+            type: object
+            required:
+              - service
+              - slot
+              - container
+              - isOfStack
+              - empty
+              - places
+              - startedAt
+              - ranMs
+              - volume
+              - state
+            properties:
+              service:
+                type: string
+              slot:
+                description: Such as `db.1`.
+                type: string
+              container:
+                type: string
+              isOfStack:
+                type: boolean
+              empty:
+                description: The mount that has stayed empty.
+                type: object
+                required:
+                  - source
+                  - target
+                properties:
+                  source:
+                    type: string
+                  target:
+                    type: string
+              places:
+                type: array
+                items:
+                  type: object
+                  required:
+                    - path
+                    - bytes
+                    - hasImageFiles
+                    - isServer
+                  properties:
+                    path:
+                      description: In the container. It is a directory, or a file in `/`.
+                      type: string
+                    bytes:
+                      type: number
+                    hasImageFiles:
+                      type: boolean
+                    isServer:
+                      description: It has the files of a database server.
+                      type: boolean
+              startedAt:
+                description: In milliseconds since the epoch.
+                type: number
+              ranMs:
+                type: number
+              volume:
+                type: string
+              state:
+                description: While the task runs, it is `due`, or `excess` if the slot has too many. A `kept` one is `mounted` while it is in use.
+                type: string
+                enum:
+                  - due
+                  - excess
+                  - kept
+                  - mounted
     HostProblem:
       description: Something that is wrong with the host itself.
       type: object

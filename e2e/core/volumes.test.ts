@@ -238,6 +238,25 @@ volumes: {data: {}, memory: {driver_opts: {type: tmpfs, device: tmpfs, o: size=$
   );
 
   await context.test(
+    'an update keeps a database that lies beside its volume, and its advice brings it back',
+    async () => {
+      await create('beside', '--update-monitor 1ms --mount src=beside,dst=/data');
+      const node = await nodeOf('beside');
+      await sh("skein service exec beside sh -c 'mkdir /db; echo rows >/db/PG_VERSION'");
+      const { stdout } = await cluster.runAsync('node1', 'skein doctor --only services');
+      assert.match(stdout, /beside.1 writes its data beside its volume/);
+      const warning = await sh('docker service update -q --no-resolve-image --force beside');
+      const [advice, volume] = /skein service update .*source=([^,]+).*/.exec(warning) ?? assert.fail(warning);
+      await sh('docker container prune -f --filter label=com.docker.swarm.service.name=beside', node);
+      assert.doesNotMatch(await sh('docker volume prune -af --filter label=skein.rescued', node), /rescued/);
+      assert.doesNotMatch(await sh(advice), /WARNING/);
+      assert.equal(await sh('skein service exec beside cat /db/PG_VERSION; docker service rm beside'), 'rows\nbeside');
+      await eventually('the task is gone', async () => (await sh('docker ps -aq -f name=beside', node)) === '');
+      await sh(`skein volume rm --node ${node} ${volume}`);
+    },
+  );
+
+  await context.test(
     'a failover is reported until the user chooses a copy, and tasks without data spread again',
     async () => {
       await only('node2');

@@ -130,7 +130,7 @@ export interface EngineOptions {
   readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'requireCurrent' | 'wanted'>;
   readonly taskExecs: TaskExecs;
   readonly taskReach: Pick<TaskReach, 'forward' | 'capture'>;
-  readonly nodeVolumes: Pick<NodeVolumes, 'export' | 'import'>;
+  readonly nodeVolumes: Pick<NodeVolumes, 'export' | 'import' | 'rescues'>;
   /** For the disks of all nodes. */
   readonly nodes: {
     readonly channels: NodeChannels & Pick<NodeQueries, 'nodes' | 'ask'>;

@@ -45,6 +45,7 @@ import type { NodeIdentity } from '../swarm/identity/index.ts';
 import { currentRules, policyWarnings } from '../swarm/manager/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
 import { announcementOf, type Caller, Queries } from '../swarm/rpc/index.ts';
+import type { Rescues } from '../tasks/volumes/index.ts';
 
 /** For scrapes and the dashboard. */
 const usageAgeMs = 15_000;
@@ -61,6 +62,7 @@ export interface DiagnosisParts extends Omit<FactSources, 'running' | 'node' | '
   /** For the webhook. */
   readonly proxies: () => Proxies;
   readonly survey: Pick<DiskSurvey, 'read'>;
+  readonly rescues: Pick<Rescues, 'list'>;
   readonly logger: Logger;
 }
 
@@ -109,6 +111,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
         plugins: pluginFaults(parts.runtime),
         failing: failingOf(parts.runtime),
         strains: this.#strain.read(),
+        rescues: parts.rescues.list(),
         swarm: this.#swarm && membershipOf(this.#swarm.status()),
         etcd: this.#swarm?.managerGroup()?.etcdCondition(),
         connections: this.#connections && connectionFacts(this.#connections, parts.runtime),

@@ -18,7 +18,7 @@ import { Attachments, ContainerExecutor, notePresentDisks, parseGenericResource 
 import { caddyIn, NodeProxy, ProxyFiles, ReloadGate, serveProxy } from '../tasks/https/index.ts';
 import { ClusterPulls, ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
-import { serveVolumes } from '../tasks/volumes/index.ts';
+import { Rescues, serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { spaceOf } from './disk-space.ts';
 import { hostIdOf } from './host-id.ts';
@@ -61,6 +61,7 @@ export async function openSwarm(
   );
   const cleansUp = (): boolean => daemon.live.current['disk-cleanup'];
   const survey = parts.use(new DiskSurvey({ dataRoot: daemon.paths.dataRoot, runtime, cleansUp }));
+  const rescues = new Rescues(runtime, log('volumes'));
   const diagnosis = parts.use(
     new DaemonDiagnosis({
       ...networking,
@@ -70,6 +71,7 @@ export async function openSwarm(
       hostname: hostname(),
       watch,
       survey,
+      rescues,
       proxies: () => {
         const { httpProxy = '', httpsProxy = '', noProxy = '' } = registrySettings(daemon.live.current);
         return { httpProxy, httpsProxy, noProxy };
@@ -88,7 +90,7 @@ export async function openSwarm(
   const pulls = new ClusterPulls({ queries, swarm: () => opened, images: runtime.images, logger });
   const nodeVolumes = new NodeVolumes(queries);
   // Before the swarm opens: its manager asks this host at once.
-  serveVolumes({ queries, runtime, mayOrder: (caller) => diagnosis.mayOrder(caller), logger: log('volumes') });
+  serveVolumes({ queries, runtime, rescues, mayOrder: (caller) => diagnosis.mayOrder(caller), logger: log('volumes') });
   // A mount that hangs must not delay the start.
   void notePresentDisks(runtime, log('volumes'));
   const genericResources = settings['node-generic-resources'].map(parseGenericResource);
@@ -152,6 +154,7 @@ export async function openSwarm(
       policy,
       serviceList: networking.serviceList,
       proxy,
+      rescues,
       tlsInfo,
       fitness: watch,
       isDiskLow: async () => lackOf(await spaceOf(daemon, 'containerd'), 'low') !== undefined,

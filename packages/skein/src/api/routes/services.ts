@@ -20,6 +20,7 @@ import { invalid } from '../errors.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
 import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
+import { rescueWarnings } from '../rescue-warnings.ts';
 import { checkSite } from '../site-check.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { networkViews } from '../views/network.ts';
@@ -149,9 +150,10 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
           ...(await checkSite(engine, spec, current.spec, call.signal)),
           ...(await engine.imagePins.pin(spec, current)),
         ];
+  const ofData = await rescueWarnings(engine, current, next, call.signal);
   const labels = next.annotations?.labels;
   await stored(control, call, next, () => control.updateService(current.id, version, spec, { rollback, labels }));
-  const warnings = [...ofLimits, ...ofSpec];
+  const warnings = [...ofLimits, ...ofSpec, ...ofData];
   return json({ Warnings: warnings.length > 0 ? warnings : null });
 }
 

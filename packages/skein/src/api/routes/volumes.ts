@@ -3,6 +3,7 @@
 import * as z from 'zod';
 import type * as api from '../../base/engine-api/index.ts';
 import { ifCode } from '../../base/index.ts';
+import { skeinLabels } from '../../base/labels/index.ts';
 import type { Filters, Volume } from '../../runtime/container/types.ts';
 import { unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
@@ -99,7 +100,7 @@ export async function pruneVolumes(
     if (Driver !== 'local' || Status?.Error || isKept?.(volume)) continue;
     const labels = Labels ?? {};
     if (volumes.users(Name).length > 0 || !(all || anonymousLabel in labels)) continue;
-    if (!isPrunable(filters, labels, 0, undefined)) continue;
+    if (!isPrunable(filters, labels, 0, undefined) || skeinLabels.rescued.key in labels) continue;
     const failed = await pruneOne(logger, Name, async () => {
       const isNeeded = await nodes.volumeNeeds
         .isNeeded(volume, AbortSignal.any([signal, asking.signal]))

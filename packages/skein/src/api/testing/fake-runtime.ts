@@ -281,6 +281,9 @@ export class FakeRuntime implements ContainerRuntime {
     write: async () => {},
     export: async () => {},
     changes: async () => [],
+    findData: async () => [],
+    saveLayer: async () => {},
+    dismissData: async () => {},
   };
   async stats(): Promise<undefined> {}
   counters(): never {

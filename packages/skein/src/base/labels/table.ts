@@ -400,6 +400,12 @@ export const skeinLabels = {
     'A slot took this anonymous volume over from an earlier task, which mounted it there',
     'a path',
   ),
+  rescued: internal(
+    'skein.rescued',
+    ['volume'],
+    'The volume has the files that a task wrote beside its empty volume. No prune removes it',
+    'JSON',
+  ),
   httpsNetwork: internal(
     'skein.https.network',
     ['network'],

@@ -25,6 +25,8 @@ const builtIn = [
   'volumes',
   // The node's volumes carry their identity, which it checks before each start.
   'volume-identity',
+  // The node keeps the files that a task has written beside its empty volume, and lists them.
+  'rescues',
   // Managers can measure and prune the node's disk.
   'disks',
   // Managers can connect to the node's tasks, and capture their packets.

@@ -26,6 +26,7 @@ import { checkPorts } from './checks/ports.ts';
 import { checkLoss, checkPublished } from './checks/probes.ts';
 import { checkRecords } from './checks/records.ts';
 import { checkSingleRepairs } from './checks/repairs.ts';
+import { checkRescues } from './checks/rescues.ts';
 import { checkRows } from './checks/rows.ts';
 import { checkServices } from './checks/services.ts';
 import { checkSettings } from './checks/settings.ts';
@@ -67,7 +68,7 @@ const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = 
   versions: checkVersions,
   https: checkHttps,
   nodes: (view) => [...checkNodes(view), ...checkWebhook(view)],
-  services: (view) => [...checkServices(view), ...checkVolumes(view)],
+  services: (view) => [...checkServices(view), ...checkVolumes(view), ...checkRescues(view)],
   programs: (view) => [...checkPrograms(view), ...checkStandalone(view), ...checkStrain(view)],
   traffic: (view) => [
     ...checkLoss(view),

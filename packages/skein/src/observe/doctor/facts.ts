@@ -3,6 +3,7 @@
  * bug reports. New fields are optional, and the meaning of a field never changes.
  */
 
+import type { Rescue } from '../../base/containers/rescue.ts';
 import type { BpfRefusal } from '../../base/index.ts';
 import type { EtcdCondition } from '../../swarm/replication/types.ts';
 import type { DiskContents } from '../host/disk-contents.ts';
@@ -169,6 +170,7 @@ export type HostFacts = {
     readonly evidence?: string;
   }[];
   readonly strains?: readonly StrainFacts[];
+  readonly rescues?: readonly Rescue[];
 };
 
 export type NodeFacts = {

@@ -34,6 +34,7 @@ export { hostAppArmor } from './confinement/apparmor.ts';
 export { missingProtections } from './confinement/confinement.ts';
 export { type ContainerDefaults, defaultHostConfig } from './defaults.ts';
 export { execInspect } from './exec/exec-inspect.ts';
+export { isScratch } from './files/layer-data.ts';
 export { padded } from './files/padding.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { watchDirectory } from './libc.ts';

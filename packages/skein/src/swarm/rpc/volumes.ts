@@ -1,5 +1,6 @@
 /** The messages about volumes between nodes, and a manager's side of them. docs/internals/protocols.md has their order. */
 import * as z from 'zod';
+import { type Rescue, rescueShape } from '../../base/containers/rescue.ts';
 import { identityShape, removalShape, successorShape } from '../../base/containers/volume-identity.ts';
 import { invalid, SkeinError } from '../../base/index.ts';
 import { VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
@@ -78,6 +79,7 @@ export const volumeOrder = z.discriminatedUnion('op', [
   z.object({ op: z.literal('remove'), volume: name }),
   /** The user gives up the missing disks of these volumes and paths. Only for a node that has listed them. */
   z.object({ op: z.literal('forget-disks'), volumes: z.array(z.string()) }),
+  z.object({ op: z.literal('rescues'), service: z.string() }),
   z.object({ op: z.literal('export'), volume: name, onlyValid: z.boolean().optional() }),
   /** A new volume gets the labels. */
   z.object({ op: z.literal('import'), volume: name, labels: z.record(z.string(), z.string()).optional() }),
@@ -182,6 +184,12 @@ export class NodeVolumes {
   ): Promise<void> {
     using channel = await this.#open(nodeId, order, signal);
     await channel.expect(volumeFrames.done);
+  }
+
+  /** Only for a node with the feature `rescues`. */
+  async rescues(nodeId: string, service: string, signal: AbortSignal): Promise<Rescue[]> {
+    using channel = await this.#open(nodeId, { op: 'rescues', service }, signal);
+    return await channel.expectJson(volumeFrames.done, z.array(rescueShape));
   }
 
   /** @param onlyValid refuses a copy that was replaced. @returns a tar archive. It throws in place of its end if it is incomplete. */

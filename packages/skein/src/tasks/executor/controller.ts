@@ -64,7 +64,14 @@ const healthNoticeMs = 5_000;
 /** How often the result of the health check is read. */
 const healthPollMs = 500;
 
+/** Keeps the data that a task has written beside its empty volume. */
+export interface TaskRescues {
+  /** Reads the container's mounts, which may end with it. @returns the step that follows its end, which is safe to repeat. */
+  prepare(containerId: string): Promise<(signal: AbortSignal) => Promise<void>>;
+}
+
 export interface ControllerContext {
+  readonly rescues?: TaskRescues | undefined;
   readonly runtime: ContainerRuntime;
   readonly images: TaskImagesOptions;
   /** @returns whether the leader has had this image fetched. */
@@ -222,7 +229,9 @@ export class ContainerController implements TaskController {
 
   async shutdown(signal: AbortSignal): Promise<void> {
     this.#started.resolve();
+    let rescue: ((signal: AbortSignal) => Promise<void>) | undefined;
     if (this.#exists()) {
+      rescue = await this.#prepareRescue();
       const state = this.#context.runtime.state(this.containerId);
       if (state.Running) {
         await this.#context.network.drain(this.containerId, signal);
@@ -237,12 +246,28 @@ export class ContainerController implements TaskController {
     await this.#context.runtime.releaseMounts(this.containerId, volumes).catch((cause: unknown) => {
       throw hasCode(cause, 'Unavailable') ? new TemporaryError(errorText(cause)) : cause;
     });
+    await rescue?.(signal).catch((cause: unknown) => {
+      // Somebody has removed the container.
+      if (!this.#exists()) return;
+      const remedy = `to give them up, run "docker rm ${taskNameOf(this.#task)}" on its node`;
+      throw new TemporaryError(`cannot keep the files beside the task's volume (${errorText(cause)}): ${remedy}`, {
+        cause,
+      });
+    });
   }
 
   async remove(_signal: AbortSignal): Promise<void> {
     if (this.#exists()) await this.#context.runtime.remove(this.containerId, { force: true });
     this.#context.slots.forget(this.#task);
     await this.#networkDown();
+  }
+
+  /** A job's files are meant to end with it. A failure waits for the returned step, because the container has to stop. */
+  async #prepareRescue(): Promise<((signal: AbortSignal) => Promise<void>) | undefined> {
+    if (this.#task.jobIteration || !containerSpecOf(this.#task)?.mounts.length) return undefined;
+    return await this.#context.rescues
+      ?.prepare(this.containerId)
+      .catch((error: unknown) => () => Promise.reject(error));
   }
 
   async #checkData(step: Step): Promise<void> {

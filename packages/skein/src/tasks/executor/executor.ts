@@ -84,6 +84,7 @@ export interface ContainerExecutorOptions {
   readonly policy?: Pick<NodePolicy, 'receive' | 'admit' | 'leave'>;
   readonly serviceList?: NodeServiceList;
   readonly proxy?: ProxyHost;
+  readonly rescues?: ControllerContext['rescues'];
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
   readonly isManager?: () => boolean;
@@ -240,6 +241,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       images: this.#images,
       isOrdered: (image) => this.orderedImages.has(image),
       slots: this.#slots,
+      rescues: this.#options.rescues,
       network: this.#options.network,
       node: () => node,
       socketPath: this.#options.socketPath,

@@ -6,6 +6,7 @@
  */
 
 export { Attachments } from './attachments.ts';
+export type { TaskRescues } from './controller.ts';
 export { ContainerExecutor } from './executor.ts';
 export { parseGenericResource } from './generic-resources.ts';
 export { adoptVolumes } from './lasting-volumes.ts';

@@ -27,6 +27,7 @@ import { pack, unpack } from './archive.ts';
 import { hasChangedSince, type Offer, offerShape, sendChanges, sendDirectories } from './changes.ts';
 import { runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
 import { servePatches } from './large-files.ts';
+import type { Rescues } from './rescues.ts';
 import { pull } from './round.ts';
 import { serveRsync } from './rsync.ts';
 
@@ -41,6 +42,7 @@ type Order<Op> = Extract<VolumeOrder, { op: Op }>;
 export interface VolumeServerOptions extends Orders {
   readonly queries: NodeChannels;
   readonly runtime: VolumeRuntime;
+  readonly rescues: Pick<Rescues, 'list'>;
 }
 
 export function serveVolumes(options: VolumeServerOptions): void {
@@ -85,6 +87,8 @@ class VolumeServer {
       await adoptAll(runtime, order.donors ?? [], logger);
       return await sendInventory(runtime, order, channel);
     }
+    if (order.op === 'rescues')
+      return await channel.sendJson(volumeFrames.done, await this.#options.rescues.list(order.service));
     using _place = this.#orders.take();
     logger.info({ manager: caller.nodeId, ...order }, 'an order about volumes');
     await this.#carryOut(order, channel);
@@ -106,7 +110,7 @@ class VolumeServer {
     else await serveRsync(channel, volume);
   }
 
-  async #carryOut(order: Exclude<VolumeOrder, { op: 'list' }>, channel: Channel): Promise<void> {
+  async #carryOut(order: Exclude<VolumeOrder, { op: 'list' | 'rescues' }>, channel: Channel): Promise<void> {
     switch (order.op) {
       case 'grant':
         return this.#grant(order, channel);

@@ -45,6 +45,7 @@ export async function twoNodes(network: Network = (request) => request) {
     serveVolumes({
       queries: as(nodeId),
       runtime: partOf<VolumeRuntime>({ volumes, running: () => [] }),
+      rescues: { list: async () => [] },
       mayOrder,
       logger: silentLogger(),
     });

@@ -2,8 +2,12 @@
  * `docker cp` and `docker diff`. `cp` sees what the container's processes see, also while there are none. `diff` compares
  * the container's own layer with its image.
  */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Readable } from 'node:stream';
-import { invalid, type SkeinError } from '../../../base/index.ts';
+import type { DataPlace } from '../../../base/containers/rescue.ts';
+import { ifCode, invalid, type SkeinError } from '../../../base/index.ts';
+import { writeDurably } from '../../../base/state/index.ts';
 import type { Context } from '../context.ts';
 import type { Container } from '../lifecycle/container.ts';
 import type { ContainerRecord } from '../state.ts';
@@ -15,6 +19,8 @@ import { inStoppedTree } from './container-files-tree.ts';
 import { layersOf, openLayers, openRunningRoot } from './container-root.ts';
 import { copyCalls } from './copy-calls.ts';
 import { exportContainer } from './export.ts';
+import { copyLayer } from './layer-copy.ts';
+import { findData } from './layer-data.ts';
 import { RootDirectory } from './root-directory.ts';
 
 /** Mount points that the runtime creates. */
@@ -22,6 +28,9 @@ const runtimePaths = [
   ...['/dev', '/proc', '/sys', '/.dockerenv'],
   ...['/etc/hosts', '/etc/hostname', '/etc/resolv.conf', '/etc/mtab'],
 ];
+
+/** An empty file beside the container's record. */
+const dismissedName = 'data-dismissed';
 
 export class RootFiles implements ContainerFiles {
   readonly #context: Context;
@@ -70,14 +79,33 @@ export class RootFiles implements ContainerFiles {
   async changes(id: string): Promise<FileChange[]> {
     const { record } = this.#find(id);
     const { upper, lower } = await layersOf(this.#context, id);
-    const points = [
-      ...runtimePaths,
-      ...record.mounts.map(({ Target }) => Target),
-      ...record.files.map(({ path }) => path),
-    ];
     await using own = await RootDirectory.open(upper);
     await using image = lower.length > 0 ? await openLayers(this.#context, id, lower) : undefined;
-    return await layerChanges(own, image, new Set(points));
+    return await layerChanges(own, image, new Set(mountPointsOf(record)));
+  }
+
+  async findData(id: string): Promise<DataPlace[]> {
+    const { record } = this.#find(id);
+    if (await stat(join(this.#context.store.directoryOf(id), dismissedName)).catch(ifCode('ENOENT'))) return [];
+    const { upper, lower } = await layersOf(this.#context, id);
+    return await findData({
+      upper,
+      since: Date.parse(record.created),
+      mountPoints: mountPointsOf(record),
+      openImage: async () => (lower.length > 0 ? await openLayers(this.#context, id, lower) : undefined),
+    });
+  }
+
+  saveLayer(id: string, places: readonly DataPlace[], directory: string, signal: AbortSignal): Promise<void> {
+    return this.#find(id).withState(async () => {
+      const { upper, lower } = await layersOf(this.#context, id);
+      await using root = await openLayers(this.#context, id, [upper, ...lower]);
+      await copyLayer(upper, root, places, directory, signal);
+    });
+  }
+
+  async dismissData(id: string): Promise<void> {
+    await writeDurably(join(this.#context.store.directoryOf(id), dismissedName), '');
   }
 
   /** A stopped container cannot start until `action` has finished. */
@@ -104,6 +132,12 @@ export class RootFiles implements ContainerFiles {
     }
   }
 }
+
+const mountPointsOf = ({ mounts, files }: ContainerRecord): string[] => [
+  ...runtimePaths,
+  ...mounts.map(({ Target }) => Target),
+  ...files.map(({ path }) => path),
+];
 
 /** Docker's words for a destination that cannot be written to. */
 function readOnly({ mounts }: ContainerRecord, path: string, cause: unknown): SkeinError {

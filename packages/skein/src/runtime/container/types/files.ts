@@ -1,6 +1,7 @@
 /** Volumes, and the files of containers. */
 
 import type { Readable } from 'node:stream';
+import type { DataPlace } from '../../../base/containers/rescue.ts';
 import type { VolumeIdentity, VolumeRemoval } from '../../../base/containers/volume-identity.ts';
 import type { PluginState } from './plugins.ts';
 
@@ -145,4 +146,10 @@ export interface ContainerFiles {
   export(id: string, target: (archive: Readable) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** `docker diff`. */
   changes(id: string): Promise<FileChange[]>;
+  /** @returns where the container has written a database, or much else, to its own layer. It reads a limited number of files. */
+  findData(id: string): Promise<DataPlace[]>;
+  /** Fills an empty directory with the layer of a stopped container. The places also get the image's files. */
+  saveLayer(id: string, places: readonly DataPlace[], directory: string, signal: AbortSignal): Promise<void>;
+  /** From now on, `findData` finds nothing. */
+  dismissData(id: string): Promise<void>;
 }

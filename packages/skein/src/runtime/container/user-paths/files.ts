@@ -17,6 +17,9 @@ export interface FoundFile {
 
 const ifAbsent = ifCode('ENOENT', 'ENOTDIR', 'ELOOP', 'ENAMETOOLONG');
 
+/** Files of these names only make a directory exist. */
+export const placeholder = /^(lost\+found|\.gitkeep|\.keep|\.gitignore)$/;
+
 export const fileCalls = {
   find: new PathCall('find', async (path: string): Promise<FoundFile | undefined> => {
     const found = await stat(path, { bigint: true }).catch(ifAbsent);
@@ -28,6 +31,11 @@ export const fileCalls = {
   isEmpty: new PathCall('isEmpty', async (path: string) => {
     await using directory = await opendir(path).catch(ifCode('ENOENT'));
     return !(await directory?.read());
+  }),
+  isUnused: new PathCall('isUnused', async (path: string) => {
+    const directory = await opendir(path).catch(ifCode('ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'));
+    for await (const { name } of directory ?? []) if (!placeholder.test(name)) return false;
+    return directory !== undefined;
   }),
   list: new PathCall('list', async (path: string) => (await readdir(path).catch(ifAbsent)) ?? []),
   makeDirectory: new PathCall('makeDirectory', (path: string) => mkdir(path, { recursive: true })),
@@ -44,6 +52,8 @@ export const userFiles = {
   find: onPath(fileCalls.find),
   /** @returns whether a directory has no entries, or is missing. */
   isEmpty: onPath(fileCalls.isEmpty),
+  /** @returns whether a path is a directory with placeholders at most. */
+  isUnused: onPath(fileCalls.isUnused),
   /** @returns the names in a directory, if it exists. */
   list: onPath(fileCalls.list),
   makeDirectory: onPath(fileCalls.makeDirectory),
