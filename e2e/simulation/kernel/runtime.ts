@@ -123,6 +123,7 @@ export const runtime = inert<ContainerRuntime>({
     return partOf<ContainerState>({ Status: state, Running: state === 'running', Pid: 0, ExitCode, Health });
   },
   running: () => ownKernel().running(),
+  inspect: async () => partOf<Awaited<ReturnType<ContainerRuntime['inspect']>>>({ Mounts: [] }),
   async reachMounts(id, mounts) {
     if (!mounts.some(({ Source }) => Source === pluginVolume)) return;
     const kernel = ownKernel();

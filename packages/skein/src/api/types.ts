@@ -25,7 +25,7 @@ import type { Caller, NodeChannels, NodeQueries, NodeVolumes } from '../swarm/rp
 import type { TaskExecs } from '../tasks/exec/index.ts';
 import type { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import type { TaskReach } from '../tasks/reach/index.ts';
-import type { VolumeNeeds } from '../tasks/volumes/index.ts';
+import type { StandIns, VolumeNeeds } from '../tasks/volumes/index.ts';
 import type { Admission, Role } from './access/roles.ts';
 
 /** Skein's version, for /version and the Server header. */
@@ -136,6 +136,7 @@ export interface EngineOptions {
     readonly channels: NodeChannels & Pick<NodeQueries, 'nodes' | 'ask'>;
     readonly needs: Pick<ImageNeeds, 'isNeeded'>;
     readonly volumeNeeds: Pick<VolumeNeeds, 'isNeeded'>;
+    readonly standIns: Pick<StandIns, 'check' | 'noteCreated'>;
     /** @returns whether the caller is a manager now. */
     readonly mayOrder: (caller: Caller) => boolean;
   };

@@ -9,7 +9,7 @@ import { defaultCgroupParent } from '../runtime/container/index.ts';
 import { DiskCleaner } from '../tasks/disk-cleaner.ts';
 import { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import { removeForwardSockets, TaskReach } from '../tasks/reach/index.ts';
-import { VolumeNeeds } from '../tasks/volumes/index.ts';
+import { StandIns, VolumeNeeds } from '../tasks/volumes/index.ts';
 import { spaceOf } from './disk-space.ts';
 import { dockerSocketPath, linkDockerSocket, openDockerSocket } from './docker-socket.ts';
 import { renewSocketMounts } from './keeper/index.ts';
@@ -70,6 +70,7 @@ export async function openApi(
   };
   const needs = new ImageNeeds({ queries: diagnosis.queries, swarm });
   const volumeNeeds = new VolumeNeeds({ queries: diagnosis.queries, swarm }, runtime.volumes);
+  const standIns = new StandIns({ queries: diagnosis.queries, swarm }, runtime.volumes);
   const taskReach = new TaskReach({ queries: diagnosis.queries, swarm, runtime, network, events, socketPath });
   const engine = await startEngine({
     ...others,
@@ -91,7 +92,13 @@ export async function openApi(
     taskReach,
     nodeVolumes,
     imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),
-    nodes: { channels: diagnosis.queries, needs, volumeNeeds, mayOrder: (caller) => diagnosis.mayOrder(caller) },
+    nodes: {
+      channels: diagnosis.queries,
+      needs,
+      volumeNeeds,
+      standIns,
+      mayOrder: (caller) => diagnosis.mayOrder(caller),
+    },
     events,
     logger: log('engine'),
     version: productVersion,

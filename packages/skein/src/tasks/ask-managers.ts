@@ -1,6 +1,6 @@
-/** Asks the managers whether a service needs something that this node is about to remove. */
+/** Asks the managers about the services, before this node removes or creates something. */
 import * as z from 'zod';
-import { errorText, SkeinError, unlessAborted, withTimeout } from '../base/index.ts';
+import { errorText, hasCode, SkeinError, unlessAborted, withTimeout } from '../base/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
 import type { NodeQueries } from '../swarm/rpc/index.ts';
 
@@ -11,26 +11,46 @@ export interface NeedsOptions {
   readonly swarm: Pick<SwarmNode, 'control' | 'status' | 'managerGroup'>;
 }
 
-/** @returns false outside of a swarm. @throws SkeinError Unavailable if no manager knows. */
-export async function askManagers(
+type Request = Parameters<NodeQueries['ask']>[2];
+
+/** `isUnknown`: the managers run dockerd, or a release without this question. */
+type Outcome<Answer> =
+  { readonly answer: Answer | undefined } | { readonly reason: string; readonly isUnknown: boolean };
+
+/** @returns no answer outside of a swarm. */
+export async function firstAnswer<Answer>(
   { swarm, queries }: NeedsOptions,
   question: string,
-  request: Parameters<NodeQueries['ask']>[2],
-  what: 'images' | 'volumes',
+  request: Request,
+  shape: z.ZodType<Answer>,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<Outcome<Answer>> {
   const { localNodeState, mayBeManager, controlAvailable, nodeId, remoteManagers, error } = swarm.status();
-  if (localNodeState === 'inactive' && !mayBeManager) return false;
+  if (localNodeState === 'inactive' && !mayBeManager) return { answer: undefined };
   const managers = controlAvailable ? [nodeId] : remoteManagers.map((manager) => manager.nodeId).filter(Boolean);
-  let reason = error || 'this node knows no manager';
+  let [reason, isUnknown] = [error || 'this node knows no manager', false];
   for (const manager of managers) {
     const limit = withTimeout(signal, answerTimeoutMs);
     try {
-      return z.boolean().parse(await unlessAborted(queries.ask(manager, question, request, limit), limit));
+      return { answer: shape.parse(await unlessAborted(queries.ask(manager, question, request, limit), limit)) };
     } catch (failure) {
       signal.throwIfAborted();
       reason = errorText(failure);
+      isUnknown ||= hasCode(failure, 'Unimplemented');
     }
   }
-  throw new SkeinError('Unavailable', `no manager has said which ${what} the services need: ${reason}`);
+  return { reason, isUnknown };
+}
+
+/** @returns whether a service needs something. @throws SkeinError Unavailable if no manager knows. */
+export async function askManagers(
+  options: NeedsOptions,
+  question: string,
+  request: Request,
+  what: 'images' | 'volumes',
+  signal: AbortSignal,
+): Promise<boolean> {
+  const outcome = await firstAnswer(options, question, request, z.boolean(), signal);
+  if ('answer' in outcome) return outcome.answer ?? false;
+  throw new SkeinError('Unavailable', `no manager has said which ${what} the services need: ${outcome.reason}`);
 }

@@ -152,7 +152,9 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
   );
   // Such a container has run under dockerd. A limit would cut the log that it brings along.
   const isMigrated = call.query.get('migrated') === 'true';
-  for (const mount of isMigrated ? [] : givenMounts(request.hostConfig)) checkDataRootBind(mount, engine.host.dataRoot);
+  const mounts = isMigrated ? [] : givenMounts(request.hostConfig);
+  for (const mount of mounts) checkDataRootBind(mount, engine.host.dataRoot);
+  const ofData = await engine.nodes.standIns.check(mounts, call.signal);
   const ofLabels = labelWarnings('standalone', call.query.get('name') ?? '', request.config.Labels);
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
@@ -167,7 +169,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
       const isReference = error instanceof SkeinError && error.message.startsWith('No such container');
       throw isReference ? invalid(error.message, error) : error;
     });
-  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...ofLabels] }, 201);
+  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...ofLabels, ...ofData] }, 201);
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */

@@ -45,7 +45,9 @@ export function volumeRoutes(engine: Engine): Route[] {
       if (ClusterVolumeSpec)
         throw unsupportedError('Skein does not support cluster volumes (CSI): use a volume plugin.');
       await noticeLoss(engine, Name);
-      return json(await volumes.create({ name: Name, driver: Driver, options: DriverOpts, labels: Labels }), 201);
+      const volume = await volumes.create({ name: Name, driver: Driver, options: DriverOpts, labels: Labels });
+      if (Name !== '') await engine.nodes.standIns.noteCreated(volume, Labels);
+      return json(volume, 201);
     }),
     post('/volumes/prune', async ({ query, apiVersion, signal }) => {
       const filters = parseFilters(query.get('filters'), pruneFilters);

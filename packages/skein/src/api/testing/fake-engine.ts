@@ -97,6 +97,7 @@ export const noNodes: EngineOptions['nodes'] = {
   channels: { open: noNode, ask: noNode, serve: () => undefined, nodes: () => [] },
   needs: { isNeeded: async () => false },
   volumeNeeds: { isNeeded: async () => false },
+  standIns: { check: async () => [], noteCreated: async () => {} },
   mayOrder: () => false,
 };
 export const noNodeVolumes = new NodeVolumes(noNodes.channels);

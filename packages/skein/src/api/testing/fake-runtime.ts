@@ -256,6 +256,7 @@ export class FakeRuntime implements ContainerRuntime {
       throw new SkeinError('NotFound', `get ${name}: no such volume`);
     },
     list: async () => [],
+    isKept: () => false,
     keep: async (name) => {
       throw new SkeinError('NotFound', `get ${name}: no such volume`);
     },

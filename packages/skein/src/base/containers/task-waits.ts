@@ -20,6 +20,9 @@ export const stepWaitIn = (message: string): string | undefined => stepWait.exec
 /** Follows the name of the slot whose data a pending task must not write to. */
 export const secondWriter = ', and a second writer could destroy it';
 
+/** Follows the nodes that have the data of a job or a reader, if the task can never get all of it. */
+export const dataElsewhere = ', so the task would miss data';
+
 /** @returns the service whose slot keeps a pending task from its data, if that is the task's error. */
 export const rivalWriterIn = (error: string): string | undefined =>
   new RegExp(` belongs to (\\S+)\\.\\d+${secondWriter}`).exec(error)?.[1];

@@ -1,5 +1,5 @@
-/** Tells a command that its task waits for another writer, which no more waiting will change. */
-import { rivalWriterIn } from '../containers/task-waits.ts';
+/** Tells a command that its task waits for another writer, or for data that it cannot get. More waiting changes neither. */
+import { dataElsewhere, rivalWriterIn } from '../containers/task-waits.ts';
 import type { Service, Task } from '../engine-api/index.ts';
 import { stateOf } from './progress.ts';
 
@@ -16,12 +16,17 @@ export class BarredTasks {
     this.#planned = planned;
   }
 
-  /** @returns why a task waits for a writer that stays. */
+  /** @returns why a task will not start. */
   check(service: Service, tasks: readonly Task[]): string | undefined {
     const errors = tasks.flatMap(
-      (task) => (stateOf(task) === 'pending' && task.DesiredState === 'running' && task.Status?.Err) || [],
+      (task) =>
+        (stateOf(task) === 'pending' &&
+          ['running', 'complete'].includes(task.DesiredState ?? '') &&
+          task.Status?.Err) ||
+        [],
     );
     const error = errors.find((each) => {
+      if (each.includes(dataElsewhere)) return true;
       const rival = rivalWriterIn(each);
       return rival !== undefined && (rival === service.Spec?.Name || !this.#planned.includes(rival));
     });

@@ -27,6 +27,8 @@ const builtIn = [
   'volume-identity',
   // The node keeps the files that a task has written beside its empty volume, and lists them.
   'rescues',
+  // The anonymous volumes of every service last, whatever its labels say.
+  'slot-volumes',
   // Managers can measure and prune the node's disk.
   'disks',
   // Managers can connect to the node's tasks, and capture their packets.

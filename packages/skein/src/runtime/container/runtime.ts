@@ -28,7 +28,7 @@ import { Container } from './lifecycle/container.ts';
 import { createContainer, releaseContainer, validateCreate } from './lifecycle/creation.ts';
 import { joinPrefix } from './lifecycle/prepare.ts';
 import { withOwnPath } from './mounts/docker-paths.ts';
-import { type ContainerMount, requestedMounts } from './mounts/requested.ts';
+import { type ContainerMount, requestedMounts, withChosenVolume } from './mounts/requested.ts';
 import type { VolumeStore } from './mounts/volume-store.ts';
 import { reachMounts } from './mounts/volumes.ts';
 import { checkKernelLimits } from './oci/kernel-limits.ts';
@@ -207,7 +207,9 @@ export class Runtime implements ContainerRuntime {
         spec,
       );
       const mounts = await Promise.all(
-        requested.map(async (mount) => this.#withImage(await withOwnPath(mount, this.#context.volumeDirectory))),
+        requested.map(async (mount) =>
+          this.#withImage(await withOwnPath(await withChosenVolume(mount, spec), this.#context.volumeDirectory)),
+        ),
       );
       this.#creating.set(spec.id, mounts);
       const layers = { id: imageId, topLayer: image.topLayer };

@@ -53,6 +53,8 @@ export interface ContainerFacts {
   readonly neverReady?: boolean;
   /** It was stopped because its host was shutting down. */
   readonly stoppedWithHost?: boolean;
+  /** It has anonymous volumes that its slot keeps. */
+  readonly hasSlotVolumes?: boolean;
 }
 
 export interface TaskLogOptions {

@@ -3,9 +3,10 @@ import { type Feature, hasFeature } from '../../base/index.ts';
 import { allLabels, type Label, skeinLabels } from '../../base/labels/index.ts';
 import { egressLabel, fromLabel, ownVolumesOf, sharedNetworksOf } from '../../base/policy/index.ts';
 import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
-import { containerOf, hasBroadcast, readScopes } from '../spec/index.ts';
+import { containerOf, hasBroadcast, readScopes, volumePolicyOf } from '../spec/index.ts';
 import type { ReadTransaction } from '../store/index.ts';
 import { enforcesEgress, isEnforced } from './policy.ts';
+import { claimsIn, isCurrent } from './volumes/claims.ts';
 
 /** A task, with the present state of its service and networks. The task's own copies are never updated. */
 export interface Demand {
@@ -66,6 +67,16 @@ export const needs: readonly Need[] = [
     applies: ({ task: { serviceAnnotations, spec } }) =>
       ownVolumesOf(serviceAnnotations?.labels).length > 0 ||
       (sharedNetworksOf(serviceAnnotations?.labels).length > 0 && Boolean(containerOf({ task: spec })?.hostname)),
+  },
+  {
+    feature: 'slot-volumes',
+    setting: "keeping an image's volumes",
+    remedy: upgrade,
+    applies: ({ task: { serviceId, serviceAnnotations, slot }, labels, tx }) =>
+      volumePolicyOf(labels, true) === 'wait' &&
+      claimsIn(tx)
+        .ofSlot(serviceAnnotations?.name ?? '', slot)
+        .some((claim) => claim.serviceId === serviceId && isCurrent(claim)),
   },
   ...allLabels.flatMap(needOfLabel),
   {

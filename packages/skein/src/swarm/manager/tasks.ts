@@ -250,3 +250,9 @@ export const isOnNode = (task: Task): boolean => isAlive(task) && stateOf(task) 
 
 /** @returns whether the task runs and should run, as far as the manager knows. */
 export const isServing = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.RUNNING;
+
+/** Servers take minutes to boot. With the minute that the mark of a shutdown lasts, they get five. */
+const rebootMs = 240_000;
+
+/** Whether the node's host has announced a shutdown, and may still return in time. */
+export const isRebooting = ({ status }: Node, now: number): boolean => now < (status?.vacatedUntilMs ?? 0) + rebootMs;

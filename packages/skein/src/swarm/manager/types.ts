@@ -33,6 +33,7 @@ import type {
   ServiceSpec,
 } from '../../base/swarmkit/gen/specs_pb.js';
 import type { IPAMConfig } from '../../base/swarmkit/gen/types_pb.js';
+import type { Holders } from '../spec/index.ts';
 import type { Store } from '../store/types.ts';
 import type { PlaintextNetworks } from './data-path/shared-networks.ts';
 import type { Recorder } from './timeline/index.ts';
@@ -160,6 +161,8 @@ export interface VolumeRequests {
   setDefault(policy: ClusterVolumes['Default']): void;
   /** @returns the ID of the node that has the valid copy. @throws SkeinError if there is none, or several: then it names `flag`. */
   locate(volume: string, flag: string, signal: AbortSignal): Promise<string>;
+  /** Tells a node where services have the data of a volume or path that its standalone container is about to mount. */
+  holders(volume: string, askerId: string, signal: AbortSignal): Promise<Holders>;
   /** Begins a move, or finds the same one under way. @returns its ID, or '' if the volume is there already. */
   startMove(request: Relocation & { readonly LeaveBehind?: boolean }, signal: AbortSignal): Promise<string>;
   move(id: string): VolumeMove;

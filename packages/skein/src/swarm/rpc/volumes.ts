@@ -116,6 +116,8 @@ const volumeShape = z.object({
   isEmpty: z.boolean(),
   /** The label `skein.slot`. */
   slot: z.string().optional(),
+  /** The label `skein.slot.target`. */
+  target: z.string().optional(),
   /** The running containers that mount it. `task` is '' for a standalone one. */
   users: z.array(z.object({ name: z.string(), task: z.string() })),
   /** On disk, if it was measured. */

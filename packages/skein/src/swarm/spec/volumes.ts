@@ -46,8 +46,10 @@ export function volumeProblems({ annotations, task, mode }: ServiceSpec): string
   const isGlobal = mode.case === 'global' || mode.case === 'globalJob';
   const mounts = task?.runtime.case === 'container' ? task.runtime.value.mounts : [];
   return [
-    ...(isGlobal && volumesLabel in labels
-      ? [`label ${volumesLabel} has no effect on a global service, whose tasks never change their node: remove it`]
+    ...(isGlobal && volumesLabel in labels && labels[volumesLabel] !== 'follow'
+      ? [
+          `label ${volumesLabel}=${labels[volumesLabel]} has no effect on a global service, whose tasks never change their node: remove it`,
+        ]
       : []),
     ...(withLabel in labels && volumePolicyOf(labels) !== 'share'
       ? [`label ${withLabel} has no effect without ${volumesLabel}=share: add that, or remove it`]

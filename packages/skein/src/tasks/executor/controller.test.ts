@@ -64,6 +64,7 @@ function scene(
       throw new SkeinError('NotFound', `No such container: ${id}`);
     },
     create: async (container) => void created.set(container.id, container),
+    inspect: async () => partOf<Awaited<ReturnType<ContainerRuntime['inspect']>>>({ Mounts: [] }),
     state: () => ({ Running: false, ExitCode: 0 }) as ContainerState,
     running: () => [],
     releaseMounts: nothing,

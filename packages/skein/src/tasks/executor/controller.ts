@@ -44,7 +44,7 @@ import {
 import type { ExclusiveSlots } from './exclusive-slots.ts';
 import { checkVolumes } from './expected-volumes.ts';
 import { checkScopes } from './host-ports.ts';
-import { lastingVolumes } from './lasting-volumes.ts';
+import { createExpected, lastingVolumes, slotVolumesOf } from './lasting-volumes.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
@@ -123,6 +123,7 @@ export class ContainerController implements TaskController {
   /** Whether this daemon has started the container, connections wait for it, and it could not take one yet. */
   #isAwaited = false;
   #fetch: ImageFetch | undefined;
+  #kept: readonly string[] | undefined;
   /** Resolves when the container has started, or never will. */
   readonly #started = Promise.withResolvers<void>();
 
@@ -161,7 +162,9 @@ export class ContainerController implements TaskController {
       signal.throwIfAborted();
       const network = await this.#networkUp(signal);
       if (!this.#hasCheck()) this.#context.network.introduce(this.containerId);
-      if (!this.#exists()) await this.#create(spec, network, imageId);
+      if (this.#exists()) return;
+      await createExpected(this.#task, this.#mounts(), this.#context.runtime);
+      await this.#create(spec, network, imageId);
     });
   }
 
@@ -178,7 +181,7 @@ export class ContainerController implements TaskController {
       } else {
         await this.#checkData('prepare');
         await this.#reachMounts();
-        await this.#context.slots.start(this.#task, signal, async () => {
+        await this.#context.slots.start(this.#task, await this.#slotVolumes(), signal, async () => {
           await this.#checkData('start');
           if (!this.#isConnected) await this.#networkUp(signal);
           await this.#context.network.openPorts(this.containerId);
@@ -280,6 +283,12 @@ export class ContainerController implements TaskController {
     if (step === 'start') await noteDisks(this.#task, mounts, runtime.volumes.disks);
   }
 
+  /** The container has to exist. */
+  async #slotVolumes(): Promise<readonly string[]> {
+    this.#kept ??= (await slotVolumesOf(this.#context.runtime, this.containerId)).map(({ volume }) => volume.Name);
+    return this.#kept;
+  }
+
   #mounts(): MountSpec[] {
     return this.#spec().mounts.map((mount) => mountSpec(mount, this.#template()));
   }
@@ -321,6 +330,7 @@ export class ContainerController implements TaskController {
 
   async containerFacts(): Promise<ContainerFacts | undefined> {
     if (!this.#exists()) return undefined;
+    const hasSlotVolumes = (await this.#slotVolumes()).length > 0;
     const state = this.#context.runtime.state(this.containerId);
     const finished =
       mayFinish(this.#task.serviceAnnotations?.labels) && this.#context.runtime.hasFinished(this.containerId);
@@ -331,7 +341,7 @@ export class ContainerController implements TaskController {
       ...(neverReady && { neverReady }),
       ...(stoppedWithHost && { stoppedWithHost }),
     };
-    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, ...own };
+    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, hasSlotVolumes, ...own };
   }
 
   portStatus(): Promise<PortStatus | undefined> {
@@ -475,7 +485,7 @@ export class ContainerController implements TaskController {
       },
       ...network,
       files: taskFiles(spec, this.#dependencies, template),
-      nameVolume: await lastingVolumes(this.#task, this.#context.runtime),
+      nameVolume: lastingVolumes(this.#task, this.#context.runtime),
     });
   }
 

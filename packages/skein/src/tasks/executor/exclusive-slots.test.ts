@@ -51,9 +51,9 @@ function host(...tasks: Task[]) {
     },
   };
   const slots = new ExclusiveSlots(runtime, silentLogger());
-  const start = async (next: Task) => {
+  const start = async (next: Task, kept: string[] = []) => {
     slots.manage(next);
-    await slots.start(next, never, async () => void running.set(containerIdOf(next.id), next));
+    await slots.start(next, kept, never, async () => void running.set(containerIdOf(next.id), next));
     return [...running.values()].map(({ id }) => id);
   };
   return {
@@ -108,6 +108,14 @@ test('a replacement of the same spec waits although the manager wants both, also
   await assert.rejects(start(task('new', { version: 2n })), TemporaryError);
 });
 
+test('with start-first, the host itself stops a predecessor that writes to a volume of the slot', async () => {
+  const { slots, start, stopped } = host(task('old'));
+  slots.manage(task('old'));
+  const next = task('new', { image: 'db:2' });
+  await assert.rejects(start(next, ['db.0.x']), /waiting for task old/);
+  assert.deepEqual([await start(next, ['db.0.x']), stopped], [['new'], ['old']]);
+});
+
 test('a container that no assigned task owns is stopped first', async () => {
   const { stopped, start } = host(task('forgotten', { desired: TaskState.SHUTDOWN }));
   await assert.rejects(start(task('new')), TemporaryError);
@@ -156,7 +164,7 @@ test('the only writer of a volume waits for its predecessor, and for a stopping 
     running.clear();
     running.set(containerIdOf(other.id), other);
     slots.manage(other);
-    return slots.start(task('new', { image: 'db:2', isExclusive: true }), never, async () => {});
+    return slots.start(task('new', { image: 'db:2', isExclusive: true }), [], never, async () => {});
   };
   await assert.rejects(startBeside(task('old')), /waiting for task old of the same slot/);
   await assert.rejects(

@@ -20,7 +20,7 @@ export class ExclusiveSlots {
   readonly #logger: Logger;
   /** The tasks that this host manages, by container ID. BOUNDED by the assignments and unfinished removals. */
   readonly #tasks = new Map<string, Task>();
-  /** Running containers that no assigned task owns. BOUNDED by the containers on this host. */
+  /** Running containers that no manager will have stopped. BOUNDED by the containers on this host. */
   readonly #leftovers = new Map<string, { isStopping: boolean; failure: string }>();
   readonly #starts = new KeyedQueue();
 
@@ -46,15 +46,15 @@ export class ExclusiveSlots {
 
   /**
    * Runs `start`, which starts the task's container, unless another container of its slot runs.
-   * @throws TemporaryError that names the other task.
+   * @param kept the anonymous volumes that the slot keeps. @throws TemporaryError that names the other task.
    */
-  async start(task: Task, signal: AbortSignal, start: () => Promise<void>): Promise<void> {
+  async start(task: Task, kept: readonly string[], signal: AbortSignal, start: () => Promise<void>): Promise<void> {
     const slot = slotOf(swarmLabels(task));
     await this.#starts.run(slot, async () => {
       signal.throwIfAborted();
       for (const other of this.#runtime.running()) {
         if (other.id === containerIdOf(task.id) || other.labels[taskLabel.taskId] === undefined) continue;
-        if (slotOf(other.labels) === slot) this.#mustNotPrecede(other, task);
+        if (slotOf(other.labels) === slot) this.#mustNotPrecede(other, task, kept);
         this.#mustNotWrite(other, task);
       }
       await start();
@@ -72,11 +72,13 @@ export class ExclusiveSlots {
   }
 
   /** @throws TemporaryError while `other` has to stop first. */
-  #mustNotPrecede(other: RunningContainer, task: Task): void {
+  #mustNotPrecede(other: RunningContainer, task: Task, kept: readonly string[]): void {
     const known = this.#tasks.get(other.id);
     const mayOverlap = !task.expectedVolumes.some(({ isExclusive }) => isExclusive);
-    if (known && mayOverlap && isWanted(known) && isUpdateOf(task, known)) return;
-    const failure = known ? '' : this.#stopLeftover(other.id);
+    const startsFirst = known !== undefined && mayOverlap && isWanted(known) && isUpdateOf(task, known);
+    // The manager does not know such a volume of a global service, so it would never stop the other task.
+    if (startsFirst && !kept.some((name) => this.#runtime.volumes.users(name).includes(other.id))) return;
+    const failure = known && !startsFirst ? '' : this.#stopLeftover(other.id);
     const id = other.labels[taskLabel.taskId] ?? '';
     throw new TemporaryError(
       `waiting for task ${id} of the same slot to stop on this node${failure && `: ${failure}`}`,
@@ -95,13 +97,13 @@ export class ExclusiveSlots {
       );
   }
 
-  /** Begins to stop a container that no assigned task owns. @returns why the last attempt failed, '' if none did. */
+  /** Begins to stop a container that no manager will have stopped. @returns why the last attempt failed, '' if none did. */
   #stopLeftover(id: string): string {
     const leftover = this.#leftovers.get(id) ?? { isStopping: false, failure: '' };
     if (leftover.isStopping) return leftover.failure;
     leftover.isStopping = true;
     this.#leftovers.set(id, leftover);
-    this.#logger.warn({ container: id }, 'stopping a container that no assigned task owns');
+    this.#logger.warn({ container: id }, 'stopping a container that is in the way of the next task of its slot');
     this.#runtime.stop(id).then(
       () => this.#leftovers.delete(id),
       (error: unknown) => Object.assign(leftover, { isStopping: false, failure: errorText(error) }),

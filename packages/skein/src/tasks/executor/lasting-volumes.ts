@@ -1,9 +1,13 @@
-/** Names the anonymous volumes of a slot, so that its next task gets them too, as under Compose. */
+/** Names the anonymous volumes of a slot, also those of its image, so that its next task gets them too. */
 import { createHash } from 'node:crypto';
+import { ifCode } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { anonymousLabel } from '../../runtime/container/index.ts';
-import type { ContainerCreate, ContainerRuntime, Volume } from '../../runtime/container/types.ts';
-import { slotLabel, slotTargetLabel, volumePolicyOf } from '../../swarm/spec/index.ts';
+import type { ContainerCreate, ContainerRuntime, MountSpec, Volume } from '../../runtime/container/types.ts';
+import { cacheLabel, slotLabel, slotTargetLabel } from '../../swarm/spec/index.ts';
+
+/** Programs expect to find these empty after a restart (Filesystem Hierarchy Standard, 3.15 and 3.18). */
+const transient = /^\/?(tmp|run|var\/run)\/?$/;
 
 interface Slot {
   readonly serviceId: string;
@@ -11,18 +15,65 @@ interface Slot {
   readonly slot: string;
 }
 
-/** @returns undefined for a task whose anonymous volumes end with it. */
-export async function lastingVolumes(
-  { serviceId, serviceAnnotations, slot: number, jobIteration }: Task,
+const slotOf = ({ serviceId, serviceAnnotations, slot }: Task): Slot => ({
+  serviceId,
+  serviceName: serviceAnnotations?.name ?? '',
+  slot: String(slot),
+});
+
+const isDisposable = (target: string, labels: Volume['Labels'] | undefined): boolean =>
+  transient.test(target) || labels?.[cacheLabel] === 'true';
+
+/** @returns undefined for a job, whose anonymous volumes end with its task. */
+export function lastingVolumes(
+  task: Task,
   { volumes }: Pick<ContainerRuntime, 'volumes'>,
-): Promise<ContainerCreate['nameVolume']> {
-  if (volumePolicyOf(serviceAnnotations?.labels) !== 'share' || number === 0n || jobIteration) return undefined;
-  const slot = { serviceId, serviceName: serviceAnnotations?.name ?? '', slot: String(number) };
-  const all = await volumes.list();
-  return (target) => ({
-    name: volumeOf(slot, target, all)?.Name ?? nameOf(slot, target),
-    labels: { [anonymousLabel]: '', [slotLabel]: labelOf(slot) },
-  });
+): ContainerCreate['nameVolume'] {
+  if (task.jobIteration) return undefined;
+  const slot = slotOf(task);
+  return async ({ Target: target, VolumeOptions }) => {
+    const kept = volumeOf(slot, target, await volumes.list())?.Name;
+    if (VolumeOptions?.Labels?.[cacheLabel] === 'true' || (kept === undefined && transient.test(target)))
+      return undefined;
+    return { name: kept ?? nameOf(slot, target), labels: { [anonymousLabel]: '', [slotLabel]: labelOf(slot) } };
+  };
+}
+
+/**
+ * Creates the slot's anonymous volumes on a node that it is new to. Its container would not create one that has kept its name,
+ * or that the image no longer declares. Call it after the check of the expected volumes.
+ */
+export async function createExpected(
+  task: Task,
+  mounts: readonly MountSpec[],
+  { volumes }: Pick<ContainerRuntime, 'volumes'>,
+): Promise<void> {
+  for (const { volume: name, target, generation } of task.expectedVolumes) {
+    // Only plain volumes have a generation.
+    if (generation === 0 || mounts.some(({ Source }) => Source === name)) continue;
+    const labels = {
+      [anonymousLabel]: '',
+      [slotLabel]: labelOf(slotOf(task)),
+      ...(target && { [slotTargetLabel]: target }),
+    };
+    await volumes.create({ name, driver: '', labels, options: {} });
+  }
+}
+
+/** @returns the anonymous volumes of a container that its slot keeps, or would adopt. */
+export async function slotVolumesOf(
+  runtime: Pick<ContainerRuntime, 'volumes' | 'inspect'>,
+  containerId: string,
+): Promise<{ volume: Volume; target: string }[]> {
+  const { Mounts, given } = await runtime.inspect(containerId);
+  const found: { volume: Volume; target: string }[] = [];
+  for (const { Name: name, Destination: target } of Mounts) {
+    if (!name || given.hostConfig.Mounts.some(({ Source }) => Source === name)) continue;
+    const volume = await runtime.volumes.inspect(name).catch(ifCode('NotFound'));
+    if (volume && (volume.Labels?.[slotLabel] !== undefined || !isDisposable(target, volume.Labels)))
+      found.push({ volume, target });
+  }
+  return found;
 }
 
 /**
@@ -35,11 +86,8 @@ export async function adoptVolumes(
   slot: Slot,
   all: readonly Volume[],
 ): Promise<void> {
-  const { Mounts, given } = await runtime.inspect(containerId);
-  for (const { Name: name, Destination: target } of Mounts) {
-    const volume = all.find(({ Name }) => Name === name);
-    const isNamed = given.hostConfig.Mounts.some(({ Source }) => Source === name);
-    if (!volume || isNamed || volume.Labels?.[slotLabel] !== undefined || volumeOf(slot, target, all)) continue;
+  for (const { volume, target } of await slotVolumesOf(runtime, containerId)) {
+    if (volume.Labels?.[slotLabel] !== undefined || volumeOf(slot, target, all)) continue;
     await runtime.volumes.keep(volume.Name, { [slotLabel]: labelOf(slot), [slotTargetLabel]: target });
   }
 }

@@ -2,3 +2,4 @@
 export { VolumeNeeds } from './needs.ts';
 export { Rescues } from './rescues.ts';
 export { serveVolumes } from './server.ts';
+export { StandIns } from './stand-ins.ts';

@@ -9,7 +9,7 @@ import {
   type VolumeOrder,
   volumeFrames,
 } from '../../swarm/rpc/index.ts';
-import { isSharedStorage, slotLabel, volumeKind } from '../../swarm/spec/index.ts';
+import { isSharedStorage, slotLabel, slotTargetLabel, volumeKind } from '../../swarm/spec/index.ts';
 import { taskLabel } from '../executor/index.ts';
 import { run } from './executables.ts';
 
@@ -45,6 +45,7 @@ export async function sendInventory(
       options: options ?? {},
       isEmpty: isEmpty === true,
       slot: labels[slotLabel],
+      target: labels[slotTargetLabel],
       users: await runningUsers(runtime, name),
       bytes,
       identity,

@@ -619,6 +619,13 @@ export declare type ExpectedVolume = Message<"docker.swarmkit.v1.ExpectedVolume"
    * @generated from field: string plugin = 8;
    */
   plugin: string;
+
+  /**
+   * Of a slot's anonymous volume that kept its name: its path in the container.
+   *
+   * @generated from field: string target = 9;
+   */
+  target: string;
 };
 
 /**
@@ -1572,6 +1579,13 @@ export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
    * @generated from field: string plugin = 15;
    */
   plugin: string;
+
+  /**
+   * As in `ExpectedVolume`.
+   *
+   * @generated from field: string target = 20;
+   */
+  target: string;
 };
 
 /**

@@ -736,6 +736,13 @@ export declare type ContainerStatus = Message<"docker.swarmkit.v1.ContainerStatu
    * @generated from field: bool stopped_with_host = 1002;
    */
   stoppedWithHost: boolean;
+
+  /**
+   * Skein's own: the container has anonymous volumes that its slot keeps. A node of 0.5.0 does not say.
+   *
+   * @generated from field: optional bool has_slot_volumes = 1003;
+   */
+  hasSlotVolumes?: boolean | undefined;
 };
 
 /**

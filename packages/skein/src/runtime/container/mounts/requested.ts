@@ -43,7 +43,7 @@ export function requestedMounts(
   host: HostConfig,
   volumes: readonly string[],
   donor: (reference: string) => readonly ContainerMount[],
-  { nameVolume, files = [] }: Pick<ContainerCreate, 'nameVolume' | 'files'> = {},
+  { files = [] }: Pick<ContainerCreate, 'files'> = {},
 ): ContainerMount[] {
   const given = givenMounts(host);
   const targets = new Set(given.map(({ Target }) => Target));
@@ -60,7 +60,9 @@ export function requestedMounts(
   const own = [...anonymous].flatMap(([place, Target]): ContainerMount[] =>
     used.has(place) ? [] : [{ Type: 'volume', Target, mode: '', ...driver }],
   );
-  return [...taken, ...given, ...own].map((mount) => withName(mount, nameVolume));
+  return [...taken, ...given, ...own].map((mount) =>
+    mount.Type === 'volume' && !mount.Source ? { ...mount, Source: newHexId(), anonymous: true } : mount,
+  );
 }
 
 /** An image may name its volumes without the first slash. */
@@ -96,15 +98,16 @@ function cleanPath(path: string): string {
   return posix.normalize(path).replace(/(?<=.)\/+$/, '');
 }
 
-function withName(mount: ContainerMount, nameVolume: ContainerCreate['nameVolume']): ContainerMount {
-  if (mount.Type !== 'volume' || mount.Source) return mount;
-  if (!nameVolume) return { ...mount, Source: newHexId(), anonymous: true };
-  const { name, labels } = nameVolume(mount.Target);
-  return {
-    ...mount,
-    Source: name,
-    VolumeOptions: { ...mount.VolumeOptions, Labels: { ...mount.VolumeOptions?.Labels, ...labels } },
-  };
+/** @returns the mount with the volume that its creator has chosen in place of an anonymous one, if any. */
+export async function withChosenVolume(
+  requested: ContainerMount,
+  { nameVolume }: Pick<ContainerCreate, 'nameVolume'>,
+): Promise<ContainerMount> {
+  const { anonymous, ...mount } = requested;
+  const chosen = anonymous && (await nameVolume?.(mount));
+  if (!chosen) return requested;
+  const Labels = { ...mount.VolumeOptions?.Labels, ...chosen.labels };
+  return { ...mount, Source: chosen.name, VolumeOptions: { ...mount.VolumeOptions, Labels } };
 }
 
 /** @throws SkeinError Unknown for malformed text, as dockerd does. */

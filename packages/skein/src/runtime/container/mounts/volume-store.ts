@@ -61,7 +61,7 @@ const strings = z.record(z.string(), z.string()).nullish();
 const recordShape = z.looseObject({
   CreatedAt: z.string().optional(),
   Arrival: z.string().optional(),
-  /** It stays when the container that created it is removed. */
+  /** A user or a slot has asked for it, so it stays when the container that created it is removed. */
   IsKept: z.boolean().optional(),
   Identity: identityShape.optional(),
   Labels: strings,
@@ -188,15 +188,21 @@ export class VolumeStore implements Volumes {
     return states.map((state) => ({ ...state, fault: state.fault ?? this.#pluginMounts.failureOf(state.name) }));
   }
 
-  async keep(name: string, labels: Record<string, string>): Promise<void> {
+  async keep(name: string, labels?: Record<string, string>): Promise<void> {
     await this.#queue.run(name, async () => {
       await this.inspect(name);
       const { record, error } = this.#readRecord(name);
       if (error) throw error;
-      const kept: VolumeRecord = { ...record, Labels: { ...record.Labels, ...labels }, IsKept: true };
+      const kept: VolumeRecord = {
+        ...record,
+        ...(labels && { Labels: { ...record.Labels, ...labels } }),
+        IsKept: true,
+      };
       await writeDurably(this.#recordPath(name), JSON.stringify(kept));
     });
   }
+
+  isKept = (name: string): boolean => this.#readRecord(name).record.IsKept === true;
 
   identityOf(name: string): VolumeIdentity | undefined {
     return volumeNameForm.test(name) ? this.#readRecord(name).record.Identity : undefined;

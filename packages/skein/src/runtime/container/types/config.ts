@@ -198,7 +198,9 @@ export interface ContainerCreate {
   resolvConf: string;
   files?: ContainerFile[];
   /** Chooses the volume for a path that would get an anonymous one. It outlives the container. */
-  nameVolume?: ((target: string) => { name: string; labels: Record<string, string> }) | undefined;
+  nameVolume?:
+    | ((mount: MountSpec) => Promise<{ name: string; labels: Record<string, string> } | undefined>)
+    | undefined;
 }
 
 export interface CommitOptions {

@@ -47,8 +47,9 @@ export interface Volumes {
   pluginNames(): string[];
   /** Asks the plugins whether they work. */
   pluginStates(patienceMs: number): Promise<PluginState[]>;
-  /** Adds labels to an anonymous volume, and lets it outlive its container. @throws SkeinError NotFound, DamagedState. */
-  keep(name: string, labels: Record<string, string>): Promise<void>;
+  /** Notes that a user or a slot wants the volume, which then outlives its container. @throws SkeinError NotFound, DamagedState. */
+  keep(name: string, addedLabels?: Record<string, string>): Promise<void>;
+  isKept(name: string): boolean;
   /** @returns undefined for a volume that no task has used, or whose record is damaged. */
   identityOf(name: string): VolumeIdentity | undefined;
   /**

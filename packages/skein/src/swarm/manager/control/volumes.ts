@@ -9,12 +9,12 @@ import {
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
+import type { Holders } from '../../spec/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { checkVolumes } from '../deployment/check.ts';
 import { openSlots, placementWarnings } from '../deployment/forecast.ts';
 import { optionWarnings } from '../deployment/options.ts';
 import { serviceOf } from '../deployment/planned.ts';
-import { separateCopyWarning } from '../deployment/separate-copies.ts';
 import { mayGainTie, newTieNote } from '../deployment/ties.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
@@ -44,6 +44,7 @@ import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { checkRemoval } from '../volumes/removal.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
+import { nodesOf, whereIs } from '../volumes/whereabouts.ts';
 import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
 import { theCluster } from './cluster.ts';
 import { find } from './lookup.ts';
@@ -109,6 +110,19 @@ export class VolumeControl implements VolumeRequests {
     if (nodeIds.length === 1) return only;
     const names = this.#store.view((tx) => nodeIds.map((id) => nodeName(tx, id)).sort());
     throw invalid(`${describeVolume(volume)} has separate copies on ${names.join(', ')}: choose one with ${flag}`);
+  }
+
+  async holders(volume: string, askerId: string, signal: AbortSignal): Promise<Holders> {
+    const sources = (inventories?: Inventories) =>
+      this.#store.view((tx) => whereIs(tx, { volume, isBrief: true, inventories }));
+    const suspected = sources();
+    const others = nodesOf(suspected).filter((id) => id !== askerId);
+    const paths = suspected.map((source) => source.volume).filter(isPath);
+    // The user may have removed or emptied the copies that the store knows.
+    const { inventories } = await this.#ask(signal, { on: ({ id }) => others.includes(id), paths });
+    const nodeIds = nodesOf(sources(inventories));
+    const elsewhere = nodeIds.filter((id) => id !== askerId).map((id) => this.#store.view((tx) => nodeName(tx, id)));
+    return { isHere: nodeIds.includes(askerId), elsewhere: elsewhere.sort() };
   }
 
   async startMove(request: Relocation & { readonly LeaveBehind?: boolean }, signal: AbortSignal): Promise<string> {
@@ -280,7 +294,6 @@ export class VolumeControl implements VolumeRequests {
     });
     const ofPlacement = ifValid((tx) => [
       ...(isOpen ? placementWarnings(tx, spec, inventories, this.#now()) : []),
-      separateCopyWarning(tx, service, earlier) ?? [],
       (mayBeTied && newTieNote(tx, service, earlier, inventories)) || [],
     ]);
     return this.#store.view((tx) => {

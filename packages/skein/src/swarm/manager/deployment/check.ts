@@ -10,11 +10,12 @@ import { isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { describeVolume, isPath, nodeName } from '../volumes/claims.ts';
 import type { Inventories } from '../volumes/copies.ts';
 import { dataOf, isMovable, type SlotSpec, serviceName, shares } from '../volumes/data.ts';
+import { type Sharing, sharingOf } from '../volumes/fellows.ts';
 import { commonNodes, conflictOf, homesOf, ownHome } from '../volumes/homes.ts';
 import { GroupNodes } from './group-node.ts';
 import { optionWarnings } from './options.ts';
 import { serviceOf, slotsOf } from './planned.ts';
-import { namesOf, type Sharing, sharedPaths, sharedVolumes, sharingOf } from './sharing.ts';
+import { namesOf, sharedPaths, sharedVolumes } from './sharing.ts';
 import { tiesOf } from './ties.ts';
 
 export function checkVolumes(

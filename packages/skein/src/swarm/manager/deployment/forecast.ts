@@ -17,7 +17,7 @@ export function openSlots(tx: ReadTransaction, spec: ServiceSpec): SlotSpec[] {
   const service = serviceOf(tx, spec);
   return (isMovable(service) ? slotsOf(service) : []).filter((slot) =>
     dataOf(tx, slot).some(
-      ({ volume, kind, role }) => kind === Kind.LOCAL && (role !== Role.WRITER || !ownHome(tx, slot, volume)),
+      ({ volume, kind, role }) => role !== Role.WRITER || (kind === Kind.LOCAL && !ownHome(tx, slot, volume)),
     ),
   );
 }
@@ -42,7 +42,7 @@ export function placementWarnings(
     if (!choice || 'isAsking' in choice) return [];
     if ('load' in choice) return choice.remark.startsWith(newVolume) ? `WARNING: ${name} ${choice.remark}` : [];
     // The scheduler's own question may still correct the store.
-    return choice.reason.startsWith('volume ') && !choice.isDisagreement
+    return /^(volume|path) /.test(choice.reason) && !choice.isDisagreement
       ? `WARNING: ${name} has to wait: ${choice.reason}`
       : [];
   });

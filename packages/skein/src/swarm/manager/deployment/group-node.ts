@@ -6,12 +6,12 @@ import { availableFilter, noBook } from '../scheduler/filters.ts';
 import type { NodeLoad } from '../scheduler/node-load.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { isJob, isOnNode, isWanted, satisfiesPlacement } from '../tasks.ts';
-import { describeVolume } from '../volumes/claims.ts';
+import { describeVolume, nodeList } from '../volumes/claims.ts';
 import type { Inventories } from '../volumes/copies.ts';
-import { dataOf, isMovable, mountsOf, serviceName } from '../volumes/data.ts';
-import { type Home, homesOf, nodeList, ownHome } from '../volumes/homes.ts';
-import { slotsOf, stackOf } from './planned.ts';
-import type { Sharing } from './sharing.ts';
+import { dataOf, isMovable, mountsOf, serviceName, stackOf } from '../volumes/data.ts';
+import type { Sharing } from '../volumes/fellows.ts';
+import { type Home, homesOf, ownHome } from '../volumes/homes.ts';
+import { slotsOf } from './planned.ts';
 
 /** Further reasons would bury the first ones. */
 const namedObstacles = 3;

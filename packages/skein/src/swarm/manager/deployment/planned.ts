@@ -21,6 +21,3 @@ export function slotsOf(service: Service, spec = service.spec?.task): SlotSpec[]
   const length = Number(mode.value.replicas < checkedSlots ? mode.value.replicas : checkedSlots);
   return Array.from({ length }, (_, index) => ({ service, slot: BigInt(index + 1), spec }));
 }
-
-export const stackOf = ({ spec }: Service): string | undefined =>
-  spec?.annotations?.labels['com.docker.stack.namespace'];

@@ -1,4 +1,4 @@
-/** Finds the services of a deployment that share data, directly or through each other. */
+/** Finds the data that the services of a deployment share. */
 import { isSystemPath } from '../../../base/host/system-path.ts';
 import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
 import { Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
@@ -6,29 +6,11 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { isPath } from '../volumes/claims.ts';
 import type { Inventories } from '../volumes/copies.ts';
 import { dataOf, mountsOf, serviceName } from '../volumes/data.ts';
+import type { Sharing } from '../volumes/fellows.ts';
+import { contains } from '../volumes/paths.ts';
 import { slotsOf } from './planned.ts';
 
-export interface Sharing {
-  readonly services: Service[];
-  /** Names of volumes, and paths. */
-  readonly volumes: Set<string>;
-}
-
 export const namesOf = ({ services }: Sharing): string => services.map(serviceName).join(' and ');
-
-export function sharingOf(services: readonly Service[], volumesOf: (service: Service) => string[]): Sharing[] {
-  let groups: Sharing[] = [];
-  for (const service of services) {
-    const volumes = new Set(volumesOf(service));
-    const joined = groups.filter((group) => !group.volumes.isDisjointFrom(volumes));
-    const merged = {
-      services: [...joined.flatMap((group) => group.services), service],
-      volumes: joined.reduce((all, group) => all.union(group.volumes), volumes),
-    };
-    groups = [...groups.filter((group) => !joined.includes(group)), merged];
-  }
-  return groups;
-}
 
 /** @returns the volumes that all slots of the service have in common. */
 export function sharedVolumes(tx: ReadTransaction, service: Service): string[] {
@@ -46,7 +28,6 @@ export function sharedPaths(services: readonly Service[], inventories: Inventori
       .filter(({ source }) => !isOnSharedStorage(inventories, source))
       .map(({ source, readOnly }) => ({ service, source, readOnly })),
   );
-  const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(outer.replace(/\/?$/, '/'));
   const written = binds
     .filter(({ readOnly }) => !readOnly)
     .map(({ source }) => {

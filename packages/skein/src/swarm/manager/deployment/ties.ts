@@ -9,7 +9,8 @@ import { satisfiesPlacement } from '../tasks.ts';
 import { describeVolume, isPath } from '../volumes/claims.ts';
 import { copiesOf, type Inventories } from '../volumes/copies.ts';
 import { bindsOf, dataOf, mountsOf, policyOf, type SlotSpec, serviceName, shares, sourceOf } from '../volumes/data.ts';
-import { sharedWith } from '../volumes/homes.ts';
+import { sharedWith } from '../volumes/fellows.ts';
+import { hasOnlyUnnamedData } from '../volumes/leaving.ts';
 import { isOnSharedStorage } from './sharing.ts';
 
 /** More would not fit on a line. */
@@ -49,7 +50,7 @@ const waitingSlot = (tx: ReadTransaction, service: Service | undefined): SlotSpe
 
 function tiesOfSlot(tx: ReadTransaction, slot: SlotSpec, inventories: Inventories): Tie[] {
   const mounted = mountsOf(slot.spec).map((mount) => sourceOf(mount, slot));
-  const data = dataOf(tx, slot)
+  const data = (hasOnlyUnnamedData(tx, slot) ? [] : dataOf(tx, slot))
     .map(({ volume }) => volume)
     .filter((volume) => !isShared(inventories, volume));
   const ofData = data.map((volume): Tie => {
@@ -59,7 +60,9 @@ function tiesOfSlot(tx: ReadTransaction, slot: SlotSpec, inventories: Inventorie
     return mounted.includes(volume) ? { text: describeVolume(volume), remedy } : anonymous;
   });
   // A service that only reads a directory stays with the one that writes it.
-  const ofOthers = (data.length === 0 ? sharedWith(slot) : []).map((volume) => ({ text: describeVolume(volume) }));
+  const ofOthers = (data.length === 0 ? sharedWith(tx, slot.service) : []).map((volume) => ({
+    text: describeVolume(volume),
+  }));
   const ofFiles = bindsOf(slot)
     .filter((path) => isOnOneNode(tx, slot, inventories, path))
     .map((lonePath) => ({ text: describeVolume(lonePath), lonePath }));

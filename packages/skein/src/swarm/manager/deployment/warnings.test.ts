@@ -14,7 +14,7 @@ import { isLong, partOf, testSeed } from '../../../base/testing.ts';
 import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import { isAlive, isWanted, newVolume, stateOf } from '../tasks.ts';
 import { serviceSpec, setImage } from '../testing/cluster.ts';
-import { DeployingSwarm, nodeIds, restartTicks, signal } from '../testing/deploying-swarm.ts';
+import { DeployingSwarm, nodeIds, restartTicks } from '../testing/deploying-swarm.ts';
 import {
   type Change,
   constrain,
@@ -110,22 +110,6 @@ test('nothing is said of a service that fails over, or has no other node anyway'
   ])
     assert.equal(await swarm.deploy(spec), '');
   assert.equal(await failsOver(swarm, 'a'), true);
-});
-
-test('two writers of a stack hear that they get separate copies, and the remedy gives them one', async () => {
-  await using swarm = await DeployingSwarm.start();
-  const writer = (name: string) => withVolumes(name, ['data'], { change: label('com.docker.stack.namespace', 'shop') });
-  await swarm.deploy(writer('a'));
-  assert.match(
-    await swarm.deploy(writer('b')),
-    /b and a write to volume data, but .* separate copies: .*skein.volumes=share.*assign --from/,
-  );
-  const [[Node = ''], [From = '']] = [swarm.where('a'), swarm.where('b')];
-  assert.notEqual(Node, From);
-  for (const name of ['a', 'b']) await swarm.change(name, label('skein.volumes', 'share'));
-  await swarm.finish(swarm.volumes.assign({ Volume: 'data', Node, From, Empty: false }, signal));
-  await swarm.pass(restartTicks);
-  assert.deepEqual([swarm.where('a'), swarm.where('b')], [[Node], [Node]]);
 });
 
 test('the remedy for changed driver options removes a volume only if its files are elsewhere, and stay the same', async () => {

@@ -16,6 +16,7 @@ import {
   templateOf,
 } from '../tasks.ts';
 import { hasData } from '../volumes/data.ts';
+import { skipsNode } from '../volumes/guests.ts';
 import { mayRestart } from './restart.ts';
 import { isGlobal, isPresent, type Slot, slotsOf, wantedTasks } from './slots.ts';
 
@@ -117,7 +118,7 @@ function scaleGlobal(tx: WriteTransaction, service: Service, now: number): void 
         if (!isDone(task) && !(isPermitted && isUnreachable(tx, task)))
           setDesiredState(tx, task.id, TaskState.SHUTDOWN);
     } else if (!(slot && isOccupied(service, slot, now)) && node.spec?.availability !== NodeSpec_Availability.PAUSE) {
-      createTask(tx, service, 0n, node.id, now);
+      if (!skipsNode(tx, service, node.id)) createTask(tx, service, 0n, node.id, now);
     }
   }
   for (const slot of slots.values()) removeTasks(tx, slot.tasks);

@@ -95,13 +95,13 @@ export class Simulation {
 }
 
 function withServices(tx: ReadTransaction, services: readonly Service[]): ReadTransaction {
+  const all = [...tx.list('service').filter(({ id }) => !services.some((each) => each.id === id)), ...services];
   const find = <T extends TableName>(table: T, isIt: (service: Service) => boolean) =>
     (table === 'service' ? services.find(isIt) : undefined) as Tables[T] | undefined;
   return {
     get: (table, id) => find(table, (service) => service.id === id) ?? tx.get(table, id),
     findByName: (table, name) => find(table, (service) => serviceName(service) === name) ?? tx.findByName(table, name),
-    // Placement lists no services.
-    list: (table) => tx.list(table),
+    list: <T extends TableName>(table: T) => (table === 'service' ? (all as Tables[T][]) : tx.list(table)),
     tasksByNode: (nodeId) => tx.tasksByNode(nodeId),
     tasksByService: (serviceId) => tx.tasksByService(serviceId),
     unassignedTasks: () => tx.unassignedTasks(),

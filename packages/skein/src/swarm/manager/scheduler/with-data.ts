@@ -13,6 +13,8 @@ import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } f
 import { disagreementOf } from '../volumes/disagreement.ts';
 import { doubtOf } from '../volumes/doubts.ts';
 import { expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
+import { awaitsFellows, sharedWith } from '../volumes/fellows.ts';
+import { globalObstacle, hostsOf, obstacleOfHost } from '../volumes/guests.ts';
 import {
   breaksConstraints,
   commonNodes,
@@ -20,11 +22,10 @@ import {
   explainHome,
   type Home,
   homesOf,
-  hostsOf,
   ownHome,
-  sharedWith,
   volumesOf,
 } from '../volumes/homes.ts';
+import { mayLeaveData } from '../volumes/leaving.ts';
 import { type Answer, canBeAsked } from '../volumes/survey.ts';
 import { otherWriters, type User } from '../volumes/users.ts';
 import { type Choice, chooseNode } from './choose.ts';
@@ -83,7 +84,10 @@ export class DataPlacement {
       if (!answer) return asking;
       if ('error' in answer) return silent(tx, node.id, answer.error);
     }
+    const absent = slot ? undefined : globalObstacle(tx, task);
+    if (absent) return { reason: absent };
     if (!slot || volumesOf(tx, slot).length === 0) return undefined;
+    if (questions && awaitsFellows(tx, slot.service, this.#now)) return asking;
     const choice = orReason(() => this.#afterAnswers(task, slot, questions));
     if (!('load' in choice)) return choice;
     const nodeId = choice.load.node.id;
@@ -109,11 +113,15 @@ export class DataPlacement {
     const nodes = this.#loads.map(({ node }) => node).filter(canBeAsked);
     const volumes = volumesOf(tx, slot);
     const own = volumes.flatMap((volume) => ownHome(tx, slot, volume) ?? []);
-    const isSettled = own.length === volumes.length;
+    const hosts = hostsOf(tx, slot, this.#placedWith);
+    // Only the nodes know whether the copy that a guest would go to has files.
+    const isSettled = own.length === volumes.length && hosts.every(({ nodeIds: [id] }) => own[0]?.nodeIds[0] === id);
     const hasLocal = dataOf(tx, slot).some(({ kind }) => kind === Kind.LOCAL);
     if (hasLocal && own.length > 0 && !questions.hasHeardAll()) return asking;
-    const homes = new Set([...hostsOf(tx, slot, this.#placedWith), ...own].flatMap(({ nodeIds }) => nodeIds));
-    for (const asked of isSettled ? [nodes.filter(({ id }) => hasLocal && homes.has(id)), nodes] : [nodes]) {
+    const homes = new Set([...hosts, ...own].flatMap(({ nodeIds }) => nodeIds));
+    for (const asked of isSettled
+      ? [nodes.filter(({ id }) => (hasLocal || hosts.length > 0) && homes.has(id)), nodes]
+      : [nodes]) {
       const inventories = new Map<string, Inventory>();
       for (const [node, answer] of asked.map((each) => [each, questions.ask(each.id)] as const)) {
         if (!answer) return asking;
@@ -157,11 +165,13 @@ export class DataPlacement {
   /** @param closed why the task cannot go to a node, by node. */
   #choose(task: Task, slot: SlotSpec, situation: Situation, closed: ReadonlyMap<string, string>): Placement {
     const { tx, inventories } = situation;
-    const follows = policyOf(tx, slot.service) === 'follow';
+    const follows = mayLeaveData(tx, slot, inventories, this.#now);
     // With `follow`, constraints count more than another service's data.
-    const hosts = hostsOf(tx, slot, this.#placedWith).filter(
-      ({ nodeIds: [nodeId = ''] }) => !follows || !breaksConstraints(tx.get('node', nodeId), slot),
+    const hosts = hostsOf(tx, slot, this.#placedWith, inventories).filter(
+      ({ nodeIds }) => !follows || nodeIds.some((id) => !breaksConstraints(tx.get('node', id), slot)),
     );
+    const unreachable = hosts.map((host) => obstacleOfHost(tx, slot, host)).find(Boolean);
+    if (unreachable) return { reason: unreachable };
     const all = homesOf(tx, slot, inventories, this.#placedWith, hosts);
     const firm = all.filter(({ origin }) => (follows ? origin === 'own' || origin === 'host' : origin !== 'preferred'));
     const open = this.#loads.filter(({ node }) => !blockingMove(tx, slot, node.id) && !closed.has(node.id));
@@ -259,7 +269,9 @@ export class DataPlacement {
   ): void {
     const data = dataOf(this.#context.tx, slot);
     // The first task of a group chooses the node for all its volumes.
-    const others = sharedWith(slot).filter((volume) => !data.some((datum) => datum.volume === volume));
+    const others = sharedWith(this.#context.tx, slot.service).filter(
+      (volume) => !data.some((datum) => datum.volume === volume),
+    );
     for (const { volume, kind, role } of [
       ...data,
       ...others.map((name) => ({ volume: name, kind: Kind.LOCAL, role: Role.WRITER })),

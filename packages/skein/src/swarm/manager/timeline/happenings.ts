@@ -2,11 +2,9 @@
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State as NodeState, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
+import { isRebooting } from '../tasks.ts';
 import type { Happening } from './book.ts';
 import { deploymentOf, stackOf } from './deployments.ts';
-
-/** Servers take minutes to boot. With the minute that the mark of a shutdown lasts, they get five. */
-const rebootMs = 240_000;
 
 export function happeningOf(tx: ReadTransaction, event: StoreEvent, who: string, now: number): Happening | undefined {
   if (event.table === 'service') return deploymentOf(event as StoreEvent<'service'>, who);
@@ -38,9 +36,6 @@ function failureOf(tx: ReadTransaction, { object: task, previous }: StoreEvent<'
 }
 
 const isDown = (node: Node | undefined): boolean => node?.status?.state === NodeState.DOWN;
-
-/** Whether the node's host has announced a shutdown, and may still return in time. */
-export const isRebooting = ({ status }: Node, now: number): boolean => now < (status?.vacatedUntilMs ?? 0) + rebootMs;
 
 function nodeChangeOf({ action, object: node, previous }: StoreEvent<'node'>, now: number): Happening | undefined {
   // A node has no name before its first session.

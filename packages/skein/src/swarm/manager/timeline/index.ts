@@ -1,7 +1,8 @@
 /** timeline: stores what has happened in the last week, and what `observe/alarms` has to remember. */
+
+export { isRebooting } from '../tasks.ts';
 export { type Happening, shortened } from './book.ts';
 export { stackOf } from './deployments.ts';
-export { isRebooting } from './happenings.ts';
 export { nameIn } from './names.ts';
 export { readTimeline } from './pages.ts';
 export { Recorder } from './recorder.ts';

@@ -1,12 +1,12 @@
-/** Finds the tasks that began before their service kept anonymous volumes, such as those of 0.2.0. Their slots adopt these. */
+/** Gives slots claims on their anonymous volumes. Only a node knows those of an image. */
+import { hasFeature } from '../../../base/index.ts';
 import type { Service, Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
-import { volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { createdMs, isAlive, isWanted, stateOf } from '../tasks.ts';
+import { createdMs, isAlive, isJob, isWanted, stateOf } from '../tasks.ts';
 import { claimsIn, isCurrent, newClaim } from './claims.ts';
-import { serviceName, shares } from './data.ts';
+import { isMovable, serviceName, shares } from './data.ts';
 
 export const runs = (task: Task): boolean => isWanted(task) && isAlive(task);
 
@@ -23,30 +23,41 @@ export function hasRun(task: Task): boolean {
 /** Sorts the tasks of a slot so that the one with its latest data comes last. */
 export const byRecency = (a: Task, b: Task): number => Number(runs(a)) - Number(runs(b)) || createdMs(a) - createdMs(b);
 
-const keepsVolumes = (service: Service | undefined): boolean =>
-  service?.spec?.mode.case === 'replicated' && shares(service);
-const isEarlier = ({ serviceAnnotations }: Task): boolean => volumePolicyOf(serviceAnnotations?.labels) !== 'share';
+/** A node of 0.5.0 keeps anonymous volumes only with `share`. */
+const keepsVolumes = (tx: ReadTransaction, service: Service, nodeId: string): boolean =>
+  !isJob(service) && (hasFeature(tx.get('node', nodeId) ?? {}, 'slot-volumes') || shares(service));
 
-/** @returns the last task that has run in a slot, if the slot has to adopt its anonymous volumes. */
-export function donorOf(tx: ReadTransaction, { serviceId, slot }: Pick<Task, 'serviceId' | 'slot'>): Task | undefined {
-  if (!keepsVolumes(tx.get('service', serviceId))) return undefined;
-  const history = tx.tasksByService(serviceId).filter((task) => task.slot === slot && hasRun(task));
-  const last = history.sort(byRecency).at(-1);
-  return last && isEarlier(last) ? last : undefined;
+export function mayHaveSlotVolumes(tx: ReadTransaction, { serviceId, nodeId, status }: Task): boolean {
+  const service = tx.get('service', serviceId);
+  return service !== undefined && status?.container?.hasSlotVolumes !== false && keepsVolumes(tx, service, nodeId);
+}
+
+/**
+ * The container of an earlier release has plain anonymous volumes, and a new one's may have no claims yet.
+ * @returns the last task that has run in a slot, if its node has to be asked before the slot gets another one.
+ */
+export function donorOf(tx: ReadTransaction, { serviceId, serviceAnnotations, slot, nodeId }: Task): Task | undefined {
+  const isClaimed = claimsIn(tx)
+    .ofSlot(serviceAnnotations?.name ?? '', slot)
+    .some((claim) => isCurrent(claim) && claim.serviceId === serviceId);
+  const isOfSlot = (task: Task): boolean => task.slot === slot && (slot > 0n || task.nodeId === nodeId) && hasRun(task);
+  const last = isClaimed ? undefined : tx.tasksByService(serviceId).filter(isOfSlot).sort(byRecency).at(-1);
+  return last && mayHaveSlotVolumes(tx, last) ? last : undefined;
 }
 
 export function donorsOn(tx: ReadTransaction, nodeId: string): Task[] {
-  return tx.tasksByNode(nodeId).filter((task) => isEarlier(task) && donorOf(tx, task)?.id === task.id);
+  return tx.tasksByNode(nodeId).filter((task) => mayHaveSlotVolumes(tx, task) && donorOf(tx, task)?.id === task.id);
 }
 
-/** Only a node knows the volumes of an image. @returns claims for the anonymous volumes in its answer that lack one. */
+/** @returns claims for the anonymous volumes in a node's answer that lack one. */
 export function anonymousClaims(tx: ReadTransaction, nodeId: string, { volumes }: Inventory): VolumeClaim[] {
-  const owners = [...tx.tasksByNode(nodeId).filter(isWanted), ...donorsOn(tx, nodeId)];
-  return volumes.flatMap(({ name: volume, slot: label }) => {
+  const owners = [...tx.tasksByNode(nodeId).filter(runs), ...donorsOn(tx, nodeId)];
+  return volumes.flatMap(({ name: volume, slot: label, target }) => {
     const task = label && owners.find((each) => `${each.serviceId}.${each.slot}` === label);
     const service = task && tx.get('service', task.serviceId);
-    if (!task || !service || !shares(service) || claimsIn(tx).ofVolume(volume).some(isCurrent)) return [];
-    const { id } = service;
-    return newClaim(tx, { volume, nodeId, service: serviceName(service), slot: task.slot, serviceId: id, userId: id });
+    if (!task || !service || !isMovable(service) || !keepsVolumes(tx, service, nodeId)) return [];
+    if (claimsIn(tx).ofVolume(volume).some(isCurrent)) return [];
+    const [{ id }, { slot }] = [service, task];
+    return newClaim(tx, { volume, nodeId, service: serviceName(service), slot, serviceId: id, userId: id, target });
   });
 }

@@ -126,6 +126,12 @@ export function nodeName(tx: ReadTransaction, nodeId: string): string {
   return known || claimsIn(tx).all.find((claim) => claim.nodeId === nodeId)?.hostname || nodeId;
 }
 
+export const nodeList = (tx: ReadTransaction, nodeIds: readonly string[]): string =>
+  nodeIds
+    .map((nodeId) => nodeName(tx, nodeId))
+    .sort()
+    .join(', ');
+
 export function newClaim(
   tx: ReadTransaction,
   fields: Omit<MessageInitShape<typeof VolumeClaimSchema>, '$typeName'> & { nodeId: string },

@@ -3,14 +3,17 @@
 import { create } from '@bufbuild/protobuf';
 import { isSystemPath } from '../../../base/host/system-path.ts';
 import { ignoring } from '../../../base/index.ts';
+import { stackLabel } from '../../../base/policy/index.ts';
 import { hasPlugin, scopePlugin, type VolumeScope } from '../../../base/swarmkit/features.ts';
 import { type Service, type Task, TaskSchema, type VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
-import { type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
+import { cacheLabel, type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { expandTemplate } from '../../template/index.ts';
+import { isJob } from '../tasks.ts';
 import { claimsIn, isCurrent, Kind, kinds, Role } from './claims.ts';
+import { contains, holdsData, writtenAround } from './paths.ts';
 
 /** A slot of a service, with the spec that counts: a task's may be older than the service's. */
 export interface SlotSpec {
@@ -27,6 +30,7 @@ export interface Datum {
 }
 
 export const serviceName = ({ spec }: Service): string => spec?.annotations?.name ?? '';
+export const stackOf = ({ spec }: Service): string | undefined => spec?.annotations?.labels[stackLabel];
 export const shares = ({ spec }: Service): boolean => volumePolicyOf(spec?.annotations?.labels) === 'share';
 export const waitsByDefault = (tx: ReadTransaction): boolean => tx.list('cluster')[0]?.waitsForVolumes ?? true;
 export const policyOf = (tx: ReadTransaction, { spec }: Service): VolumePolicy =>
@@ -83,20 +87,66 @@ export function roleOf(mount: Mount, { service, spec }: SlotSpec): Role {
   return service.spec?.mode.case === 'replicatedJob' ? Role.JOB : Role.WRITER;
 }
 
-/** @returns what the spec mounts and could be data, and the slot's anonymous volumes. A node knows better what it has. */
+/** @returns what the slot mounts and could be data, with its anonymous volumes. */
 export function mountedBy(tx: ReadTransaction, slot: SlotSpec): Datum[] {
   const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
-  const mounts = mountsOf(slot.spec);
-  const named = mounts.flatMap((mount) => {
-    const kind = kindOf(tx, mount);
-    const volume = kind === Kind.FREE ? undefined : sourceOf(mount, slot);
-    const role = roleOf(mount, slot);
-    return volume ? { volume, kind: own.find((claim) => claim.volume === volume)?.kind ?? kind, role } : [];
+  const named = mountsOf(slot.spec).flatMap((mount) => {
+    const volume = sourceOf(mount, slot);
+    const kind = volume === undefined ? undefined : kindOnNodes(tx, slot, mount, volume, own);
+    return volume && kind !== undefined ? { volume, kind, role: roleOf(mount, slot) } : [];
   });
-  const anonymous = own.filter(({ serviceId }) => serviceId === slot.service.id && shares(slot.service));
+  const anonymous = own.filter(({ serviceId }) => serviceId === slot.service.id);
   return [
     ...new Map([...named, ...anonymous].map(({ volume, kind, role }) => [volume, { volume, kind, role }])).values(),
   ];
+}
+
+/** A volume keeps the options that it was created with, so claims outrank the spec. @returns undefined if neither tells of data. */
+function kindOnNodes(
+  tx: ReadTransaction,
+  slot: SlotSpec,
+  mount: Mount,
+  volume: string,
+  own: readonly VolumeClaim[],
+): Kind | undefined {
+  const [asked, known] = [kindOf(tx, mount), own.find((claim) => claim.volume === volume)?.kind];
+  if (asked !== Kind.FREE) return known ?? asked;
+  if (mount.type === Mount_Type.BIND) return isWrittenByOthers(tx, slot, volume) ? Kind.MOUNTED : undefined;
+  // Only the user knows that files are disposable.
+  if (mount.type !== Mount_Type.VOLUME || mount.volumeOptions?.labels[cacheLabel] === 'true') return undefined;
+  const prefix = `${stackOf(slot.service)}_`;
+  const isOfStack = (claim: VolumeClaim): boolean =>
+    isCurrent(claim) && claim.kind !== Kind.FREE && claim.service.startsWith(prefix);
+  const kind = known ?? claimsIn(tx).ofVolume(volume).find(isOfStack)?.kind;
+  return kind === Kind.FREE ? undefined : kind;
+}
+
+/** A path that a slot only reads is data if a service writes there. A job also reads what a removed one has left. */
+const isWrittenByOthers = (tx: ReadTransaction, { service }: SlotSpec, path: string): boolean =>
+  !isSystemPath(path) &&
+  writtenAround(claimsIn(tx), path).some(
+    (claim) => claim.service !== serviceName(service) && countsFor(tx, claim, path, isJob(service)),
+  );
+
+/** @returns whether the claim's service still writes to that volume or path. */
+export function stillWrites(tx: ReadTransaction, claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>): boolean {
+  const service = tx.findByName('service', claim.service);
+  const slot = service && { service, slot: claim.slot, spec: service.spec?.task };
+  return mountsOf(slot?.spec).some((mount) => slot && !mount.readOnly && sourceOf(mount, slot) === claim.volume);
+}
+
+/** @param isBrief a job or a container asks. @returns whether a claim on a path concerns a mount of `path`. */
+export function countsFor(
+  tx: ReadTransaction,
+  claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>,
+  path: string,
+  isBrief: boolean,
+): boolean {
+  const mounts = mountsOf(tx.findByName('service', claim.service)?.spec?.task);
+  const target = mounts.find(({ source }) => source === claim.volume)?.target ?? '';
+  if (!holdsData(claim.volume, target)) return false;
+  // The claims on paths never end, so they must not bind every reader of a parent such as /srv.
+  return stillWrites(tx, claim) || (isBrief && contains(claim.volume, path));
 }
 
 /** Many swarms mount shared storage at the same path of each host, so paths only tie the services that wait. */

@@ -5,7 +5,8 @@ import { claimsIn, claimsOn, isCurrent, isLegal, isUnderWay, Kind, movesIn, node
 import { type Datum, dataOf, policyOf, type SlotSpec } from './data.ts';
 import { disagreementOf } from './disagreement.ts';
 import type { Situation } from './expected.ts';
-import { hostsOf, ownHome } from './homes.ts';
+import { hostsOf } from './guests.ts';
+import { ownHome } from './homes.ts';
 import { rollCallObstacle } from './roll-call.ts';
 import { isSlot } from './users.ts';
 
@@ -21,7 +22,7 @@ interface Facts extends Situation, Datum {
 
 export function doubtOf(situation: Situation, slot: SlotSpec): Doubt | undefined {
   const { tx, placed } = situation;
-  const hosts = hostsOf(tx, slot, placed);
+  const hosts = hostsOf(tx, slot, placed, situation.inventories);
   return dataOf(tx, slot).flatMap((datum) => {
     const { volume } = datum;
     const home = (hosts.find((host) => host.volume === volume) ?? ownHome(tx, slot, volume))?.nodeIds[0];

@@ -29,7 +29,7 @@ import {
 } from './claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories, wasRemoved } from './copies.ts';
 import { type Datum, dataOf, kindOf, mountsOf, type SlotSpec, serviceName, waitsByDefault } from './data.ts';
-import { hostsOf } from './homes.ts';
+import { hostsOf } from './guests.ts';
 import { isSlot, type PlacedWith } from './users.ts';
 
 /** More names would not help. */
@@ -48,7 +48,7 @@ export interface Situation {
 export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string): ExpectedVolume[] {
   const { tx } = situation;
   const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
-  const hosts = hostsOf(tx, slot, situation.placed);
+  const hosts = hostsOf(tx, slot, situation.placed, situation.inventories);
   return dataOf(tx, slot).flatMap((datum) => {
     const { volume, kind, role } = datum;
     const claim = own.find((each) => each.volume === volume);
@@ -58,9 +58,11 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
     let copy: Copy = { need: isPath(volume) && isKept ? Need.EXISTING : Need.ANY };
     if (kind === Kind.LOCAL) copy = copyFor(copyFacts(situation, slot, datum, nodeId));
     // With `follow`, a reader leaves a writer whose node cannot run it.
-    const away = hosts.flatMap((host) => (host.volume === volume ? host.nodeIds.filter((id) => id !== nodeId) : []));
+    const away = hosts.flatMap((host) =>
+      host.volume === volume && !host.nodeIds.includes(nodeId) ? host.nodeIds : [],
+    );
     const beside = [...new Set([...(copy.beside ?? []), ...away])];
-    return create(ExpectedVolumeSchema, { ...copy, beside, volume, role, isExclusive });
+    return create(ExpectedVolumeSchema, { ...copy, beside, volume, role, isExclusive, target: claim?.target });
   });
 }
 

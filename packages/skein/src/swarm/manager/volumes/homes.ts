@@ -1,13 +1,14 @@
 /** Finds the nodes that have a slot's data. */
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
-import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
+import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeList, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
-import { bindsOf, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
+import { bindsOf, dataOf, type SlotSpec, serviceName, shares, stillWrites, ties } from './data.ts';
+import { fellowWriters, nodesOfFellows, sharedWith } from './fellows.ts';
+import { explainSeveral, type Host, hostsOf } from './guests.ts';
 import { isSlot, nodesOfFormerName, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
@@ -15,13 +16,13 @@ export interface Home {
   readonly volume: string;
   readonly nodeIds: readonly string[];
   /**
-   * - `host`: another service writes it, and the slot is a job or only reads
+   * - `host`, `several`: other services write it, and the slot is their guest
    * - `own`: the slot has used it
    * - `known`: other slots have
    * - `found`: only the nodes know of it
    * - `preferred`: the slot loses nothing elsewhere, for example because the copy is empty
    */
-  readonly origin: 'host' | 'own' | 'known' | 'found' | 'preferred';
+  readonly origin: Host['origin'] | 'own' | 'known' | 'found' | 'preferred';
 }
 
 /** @returns the volumes and paths that decide about a slot's node. */
@@ -31,33 +32,13 @@ export function volumesOf(tx: ReadTransaction, slot: SlotSpec): string[] {
   const hasNode = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
   // A project's files are often on one node only. Elsewhere the task would fail, and its new volumes would keep it there.
   const paths = shares(slot.service) ? bindsOf(slot) : [];
-  return hasNode ? own : [...new Set([...own, ...sharedWith(slot), ...paths])];
+  return hasNode ? own : [...new Set([...own, ...sharedWith(tx, slot.service), ...paths])];
 }
-
-export const sharedWith = ({ service }: SlotSpec): string[] =>
-  service.spec?.annotations?.labels[withLabel]?.split(',').filter(Boolean) ?? [];
 
 export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume: string): Home | undefined {
   const claims = claimsIn(tx).ofSlot(serviceName(service), slot);
   const claim = claims.find((each) => each.volume === volume && isCurrent(each));
   return claim && { volume, nodeIds: [claim.nodeId], origin: 'own' };
-}
-
-/** @returns the volumes for which a job or a reader goes to another service, because that writes their only valid copy. */
-export function hostsOf(tx: ReadTransaction, slot: SlotSpec, placed: PlacedWith = () => []): Home[] {
-  return dataOf(tx, slot).flatMap(({ volume, role }) => {
-    if (role === Role.WRITER || isPath(volume)) return [];
-    const isOther = (user: User): boolean =>
-      user.service !== serviceName(slot.service) && userOf(tx, { ...user, volume }) !== undefined;
-    const claims = claimsIn(tx).ofVolume(volume).filter(isCurrent);
-    const writers = [Role.WRITER, ...(role === Role.READER ? [Role.JOB] : [])]
-      .flatMap((wanted) =>
-        [claims, placed(volume)].map((users) => users.filter((user) => user.role === wanted && isOther(user))),
-      )
-      .find((users) => users.length > 0);
-    const nodeIds = [...new Set(writers?.map(idOf))];
-    return nodeIds.length === 1 ? { volume, nodeIds, origin: 'host' } : [];
-  });
 }
 
 /** @param hosts of `hostsOf`, which come first. @returns no home for a volume that is new. */
@@ -66,11 +47,13 @@ export function homesOf(
   slot: SlotSpec,
   inventories: Inventories,
   placed: PlacedWith = () => [],
-  hosts = hostsOf(tx, slot, placed),
+  hosts = hostsOf(tx, slot, placed, inventories),
 ): Home[] {
   const others = volumesOf(tx, slot).filter((volume) => !hosts.some((host) => host.volume === volume));
+  const [volume, suiting] = [others[0], nodesOfFellows(tx, slot.service)];
   return [
     ...hosts,
+    ...(volume && suiting ? [{ volume, nodeIds: suiting, origin: 'preferred' as const }] : []),
     ...others.flatMap((volume) => {
       const users = (): User[] => usersOf(tx, volume, placed);
       // Two tasks of a slot that fail over at once go to the same new copy.
@@ -103,6 +86,7 @@ interface Heritage {
   readonly fits: (nodeId: string) => boolean;
   /** The slot has to run beside the other writers. */
   readonly mustJoin: boolean;
+  readonly onlyReads: boolean;
 }
 
 function inherited(
@@ -120,19 +104,22 @@ function inherited(
     ({ isEmpty, kind, nodeId }) => !isEmpty && kind === 'local' && !outdated.includes(nodeId),
   );
   const writers = users.filter((user) => user.role === Role.WRITER && ties(tx, user.kind, service));
-  // Two databases on one directory destroy it. Only services that ask for it go to a copy that others use.
-  const taken = writers.filter(
-    (user) => !shares(service) && !isSlot(user, slot) && tx.findByName('service', user.service),
+  // Two databases on one directory destroy it. Only fellows, and services that ask for it, go to a copy that others use.
+  const fellows = fellowWriters(tx, service, volume);
+  const role = dataOf(tx, slot).find((datum) => datum.volume === volume)?.role;
+  const taken = (role === Role.WRITER && !shares(service) ? writers : []).filter(
+    (user) => !isSlot(user, slot) && !fellows.includes(user.service) && stillWrites(tx, { ...user, volume }),
   );
   const closed = [...taken, ...copies.filter(({ kind }) => !ties(tx, kinds[kind], service))].map(idOf);
   const homes = homeOfNewSlot({
     volume,
-    written: [...new Set(writers.map(idOf))],
+    written: [...new Set(writers.filter((user) => !taken.includes(user)).map(idOf))],
     filled: filled.map(idOf),
     empty: copies.filter(({ isEmpty }) => isEmpty).map(idOf),
     all: [...new Set([...users, ...valid].map(idOf))],
     fits: (nodeId) => !closed.includes(nodeId) && !breaksConstraints(tx.get('node', nodeId), slot),
-    mustJoin: shares(service) && !copies.some(({ kind }) => kind === 'free'),
+    mustJoin: (shares(service) || fellows.length > 0) && !copies.some(({ kind }) => kind === 'free'),
+    onlyReads: role === Role.READER,
   });
   return homes.map((home) => ({ ...home, volume }));
 }
@@ -157,6 +144,8 @@ const homeOfNewSlot = decision<Heritage, Omit<Home, 'volume'>[]>(
     // The slot then waits, and its reason names the constraint.
     'the files that the slot shares are on a node that it excludes': ({ mustJoin, filled, written }) =>
       mustJoin && filled.some((id) => written.includes(id)) && among('known', written),
+    'the files that the slot reads are on a node that it excludes': ({ onlyReads, filled }) =>
+      onlyReads && among('found', filled),
     'a node has an empty copy, or a reader': ({ all, fits }) => among('preferred', all.filter(fits)),
     'the writers that the slot shares with are on a node that it excludes': ({ mustJoin, written }) =>
       mustJoin && among('known', written),
@@ -179,7 +168,9 @@ function ofPath(
   const former = nodesOfFormerName(tx, slot, users).filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (former.length > 0) return [{ volume, nodeIds: former, origin: 'known' }];
   if (!shares(slot.service)) return [];
-  const fellows = users.filter((user) => sharedWith(slot).includes(volume) && ties(tx, user.kind, slot.service));
+  const fellows = users.filter(
+    (user) => sharedWith(tx, slot.service).includes(volume) && ties(tx, user.kind, slot.service),
+  );
   const known = [...new Set(fellows.map(idOf))].filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (known.length > 0) return [{ volume, nodeIds: known, origin: 'known' }];
   const [filled, missing] = [nodesWhere('filled'), nodesWhere('missing')];
@@ -208,24 +199,24 @@ const idOf = ({ nodeId }: { nodeId: string }): string => nodeId;
 export const commonNodes = ([first, ...rest]: readonly Home[]): string[] =>
   first?.nodeIds.filter((nodeId) => rest.every(({ nodeIds }) => nodeIds.includes(nodeId))) ?? [];
 
-export const nodeList = (tx: ReadTransaction, nodeIds: readonly string[]): string =>
-  nodeIds
-    .map((nodeId) => nodeName(tx, nodeId))
-    .sort()
-    .join(', ');
-
 /** @returns why the homes lead to no node, whatever the state of the nodes is. */
 export function conflictOf(tx: ReadTransaction, { service }: SlotSpec, homes: readonly Home[]): string | undefined {
+  const several = homes.find(({ origin }) => origin === 'several');
+  if (several) return explainSeveral(tx, several);
   const common = commonNodes(homes);
   if (homes.length > 0 && common.length === 0) {
     const places = homes.map(({ volume, nodeIds }) => `${describeVolume(volume)} is on ${nodeList(tx, nodeIds)}`);
-    return `${places.join(' and ')}: bring them together with "skein volume move VOLUME NODE"`;
+    const remedy = homes.every(({ volume }) => isPath(volume))
+      ? 'copying the files and "skein volume assign PATH NODE"'
+      : '"skein volume move VOLUME NODE"';
+    return `${places.join(' and ')}: bring them together with ${remedy}`;
   }
   const doubtful = homes.find(
     ({ origin, volume }) => !isPath(volume) && (origin === 'found' || (origin === 'known' && !shares(service))),
   );
   const { mode } = service.spec ?? {};
-  const copies = mode?.case === 'replicated' && !shares(service) ? Number(mode.value.replicas) : 1;
+  const isSpread = !shares(service) && fellowWriters(tx, service, doubtful?.volume ?? '').length === 0;
+  const copies = isSpread && mode?.case === 'replicated' ? Number(mode.value.replicas) : 1;
   if (!doubtful || common.length <= copies) return undefined;
   return `volume ${doubtful.volume} has different copies on ${nodeList(tx, common)}: choose one with "skein volume assign ${doubtful.volume} NODE"`;
 }

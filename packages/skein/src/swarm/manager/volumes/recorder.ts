@@ -4,10 +4,12 @@ import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isWanted } from '../tasks.ts';
-import { byRecency, donorsOn, hasRun, runs } from './adoption.ts';
+import { byRecency, donorsOn, hasRun, mayHaveSlotVolumes, runs } from './adoption.ts';
 import { claimsIn, isCurrent, isOrdered, isSettled, isUndecided, Kind, maximumClaims, writeClaims } from './claims.ts';
 import { successorOf } from './corrections.ts';
 import { mountedBy, shares, slotSpecOf } from './data.ts';
+import { relocated, strandedGuests } from './followers.ts';
+import { replaceTasks } from './groups.ts';
 import { unheardNodes } from './roll-call.ts';
 import { withClaims } from './starts.ts';
 import { canBeAsked, type Survey } from './survey.ts';
@@ -15,7 +17,7 @@ import { canBeAsked, type Survey } from './survey.ts';
 /** How often nodes are asked while a claim is unconfirmed, or a copy that a slot has left may be removed. */
 const confirmMs = 5_000;
 
-/** The loop that notes on which node each slot has used its volumes. */
+/** The loop that notes on which node each slot has used its volumes, and sends their guests after them. */
 export class ClaimRecorder implements LoopTask {
   readonly name = 'claim recorder';
   readonly #context: LoopContext;
@@ -27,6 +29,8 @@ export class ClaimRecorder implements LoopTask {
   /** A leader of an earlier release, or dockerd, has noted nothing. */
   #isCatchingUp = true;
   #seeksDonors = false;
+  /** The claims when the guests were last compared with their hosts. */
+  #followed: readonly VolumeClaim[] | undefined;
   /** Nodes whose disk may have changed unseen. BOUNDED by the nodes. */
   readonly #returned = new Set<string>();
 
@@ -55,7 +59,8 @@ export class ClaimRecorder implements LoopTask {
       let claims = claimsIn(tx).all;
       for (const task of this.#begun) {
         const slot = slotSpecOf(tx, task);
-        if (!slot || (mountedBy(tx, slot).length === 0 && !shares(slot.service))) continue;
+        if (mayHaveSlotVolumes(tx, task)) this.#unconfirmed.set(task.nodeId, now);
+        if (!slot || mountedBy(tx, slot).length === 0) continue;
         claims = withClaims(tx, claims, slot, task, this.#isCatchingUp ? runs(task) : isWanted(task));
         this.#unconfirmed.set(task.nodeId, now);
       }
@@ -66,7 +71,11 @@ export class ClaimRecorder implements LoopTask {
       if (claims.length > maximumClaims)
         logger.warn({ limit: maximumClaims }, 'too many volumes: some are not tracked');
       writeClaims(tx, claims);
+      // An upgrade restarts no task.
+      if (this.#followed)
+        replaceTasks(tx, strandedGuests(tx, relocated(this.#followed, claimsIn(tx).all)), clock.date());
     });
+    this.#followed = store.view(claimsIn).all;
     const hasNews = this.#begun.length > 0 || this.#seeksDonors || this.#returned.size > 0;
     this.#returned.clear();
     [this.#begun, this.#isCatchingUp, this.#seeksDonors] = [[], false, false];

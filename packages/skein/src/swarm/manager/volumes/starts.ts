@@ -34,7 +34,8 @@ export function withClaims(
     const { volume, kind, role } = datum;
     const expected = expectedVolumes.find((each) => each.volume === volume);
     const former = claims.find((claim) => claim.volume === volume && isSlot(claim, slot) && isCurrent(claim));
-    const copy = { ...afterStart(expected), beside: expected?.beside ?? [], serviceId: former?.serviceId ?? '' };
+    const { serviceId = '', target = '' } = former ?? {};
+    const copy = { ...afterStart(expected), beside: expected?.beside ?? [], serviceId, target };
     const next = newClaim(tx, { ...datum, ...user, ...copy });
     const leavesData = ties(tx, kind, slot.service) && !isPath(volume) && role !== Role.READER;
     return claimsAfter({ claims, former, isAtHome: former?.nodeId === nodeId, next, expected, isLatest, leavesData });
