@@ -1204,6 +1204,45 @@ paths:
                 $ref: "#/components/schemas/VolumeCheck"
         default:
           $ref: "#/components/responses/Failure"
+  /skein/volumes/paths:
+    post:
+      operationId: checkPaths
+      summary: Says which nodes have some paths, and which can take a project's files
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Paths:
+                  maxItems: 10000
+                  type: array
+                  items:
+                    type: string
+                    minLength: 1
+                    maxLength: 4096
+                Constraints:
+                  type: object
+                  propertyNames:
+                    type: string
+                  additionalProperties:
+                    type: array
+                    items:
+                      type: string
+              required:
+                - Paths
+                - Constraints
+              additionalProperties: false
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PathCheck"
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/stacks/check:
     post:
       operationId: checkStack
@@ -4990,6 +5029,41 @@ components:
         problem:
           description: Why the usage is unknown.
           type: string
+    PathCheck:
+      type: object
+      required:
+        - Nodes
+      properties:
+        Nodes:
+          type: array
+          items:
+            type: object
+            required:
+              - Name
+              - Services
+              - TakesFiles
+              - Paths
+            properties:
+              Name:
+                type: string
+              Services:
+                description: The services of the question that may run on the node.
+                type: array
+                items:
+                  type: string
+              TakesFiles:
+                description: The node can run tasks whose files travel with the deployment.
+                type: boolean
+              Paths:
+                description: A path is absent if the node has not answered. `shared` means shared storage.
+                type: object
+                additionalProperties:
+                  type: string
+                  enum:
+                    - empty
+                    - filled
+                    - missing
+                    - shared
     PeerFacts:
       type: object
       required:

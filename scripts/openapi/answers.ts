@@ -11,6 +11,7 @@ export type {
   DrainPlan,
   HttpsStatus,
   NodeDrain,
+  PathCheck,
   RebalanceProgress,
   Rebalancing,
   StackCheck,

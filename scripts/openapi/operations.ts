@@ -9,6 +9,7 @@ import {
   defaultBody,
   drainBody,
   moveBody,
+  pathsBody,
   rebalanceBody,
   removeBody,
 } from '../../packages/skein/src/api/routes/cluster-volumes.ts';
@@ -414,6 +415,14 @@ export const operations: readonly Operation[] = [
     commands: ['stack deploy'],
     request: checkBody,
     content: json('VolumeCheck'),
+  },
+  {
+    id: 'checkPaths',
+    route: 'POST /skein/volumes/paths',
+    summary: "Says which nodes have some paths, and which can take a project's files",
+    commands: ['stack deploy'],
+    request: pathsBody,
+    content: json('PathCheck'),
   },
   {
     id: 'checkStack',

@@ -4,6 +4,7 @@
  *
  * - `read/` parses, interpolates, validates and merges the files into one `Stack`. Start at `load.ts`.
  * - `convert/` turns a `Stack` into the specs of services, networks, secrets and configs.
+ * - `project-files/` decides which of the files that a project mounts travel with it, and packs them.
  * - `deploy/` compares the specs with the swarm, writes them and waits. It also rolls stacks back and removes them.
  *
  * This file loads yaml and zod. Commands that read no files import `stack-objects.ts` and `deploy/` directly.

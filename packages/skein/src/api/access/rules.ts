@@ -9,7 +9,7 @@ import { configSpec, secretSpec } from '../convert/secret.ts';
 import { serviceSpec } from '../convert/service.ts';
 import { parseFilters } from '../filters.ts';
 import { pathParameter } from '../parameters.ts';
-import { checkBody } from '../routes/cluster-volumes.ts';
+import { checkBody, pathsBody } from '../routes/cluster-volumes.ts';
 import { renewalBody } from '../routes/https.ts';
 import { labelsBody } from '../routes/network-growth.ts';
 import { findNetwork } from '../routes/networks.ts';
@@ -122,6 +122,12 @@ function serviceRules(control: () => Control, role: DeployRole): Rules {
     'GET /tasks/:id/logs': ofOwnTask,
     'POST /skein/volumes/check': {
       check: async (call) => checkPlanned(decodeOwnBody(checkBody, await call.json()).Services),
+    },
+    'POST /skein/volumes/paths': {
+      check: async (call) => {
+        if (decodeOwnBody(pathsBody, await call.json()).Paths.length > 0)
+          throw refusal(role, "ask about the nodes' files");
+      },
     },
     'POST /skein/stacks/check': {
       check: async (call) => {

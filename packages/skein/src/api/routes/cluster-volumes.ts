@@ -18,6 +18,10 @@ export const moveBody = relocation.extend({ LeaveBehind: z.boolean().default(fal
 export const assignBody = relocation.extend({ Empty: z.boolean().default(false) });
 export const defaultBody = z.strictObject({ Default: z.enum(['wait', 'follow']) });
 export const checkBody = z.strictObject({ Services: z.array(z.record(z.string(), z.unknown())).max(10_000) });
+export const pathsBody = z.strictObject({
+  Paths: z.array(name).max(10_000),
+  Constraints: z.record(z.string(), z.array(z.string())),
+});
 export const drainBody = z.strictObject({ LeaveBehind: z.boolean().default(false) });
 export const rebalanceBody = z.strictObject({
   Services: z.array(name).default([]),
@@ -53,6 +57,9 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
       const specs = Services.map((spec) => serviceSpec.decode(spec, 'ServiceSpec'));
       return json(await volumes().check(specs, call.signal));
     }),
+    post('/skein/volumes/paths', async (call) =>
+      json(await volumes().paths(decodeOwnBody(pathsBody, await call.json()), call.signal)),
+    ),
     get('/skein/archives/:id', async (call) => {
       const volume = pathParameter(call, 'id');
       const isSearched = !call.query.get('node') && engine.swarm.status().controlAvailable;

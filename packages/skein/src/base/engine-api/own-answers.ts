@@ -10,6 +10,7 @@ import type {
   ClusterVolumes,
   DrainPlan,
   NodeDrain,
+  PathCheck,
   RebalanceProgress,
   Rebalancing,
   Vacating,
@@ -54,6 +55,11 @@ const check: z.ZodType<VolumeCheck> = object({
   Ties: z.array(object({ Service: text, Note: text, IsOfImage: z.boolean() })),
   Errors: texts,
   Warnings: texts,
+});
+const paths: z.ZodType<PathCheck> = object({
+  Nodes: z.array(
+    object({ Name: text, Services: texts, TakesFiles: z.boolean(), Paths: z.record(text, word<'filled'>()) }),
+  ),
 });
 const plan: z.ZodType<DrainPlan> = object({
   Moves: z.array(node.extend({ Volumes: texts, Bytes: number })),
@@ -159,6 +165,7 @@ const shapes: Readonly<Record<string, z.ZodType>> = {
   'GET /skein/volumes/moves/ID': move,
   'POST /skein/volumes/assign': assignment,
   'POST /skein/volumes/check': check,
+  'POST /skein/volumes/paths': paths,
   'POST /skein/stacks/check': object({ Errors: texts }),
   'GET /skein/nodes/ID/drain': plan,
   'GET /skein/nodes/ID/drain/progress': drain,

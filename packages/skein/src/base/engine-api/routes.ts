@@ -21,6 +21,8 @@ import type {
   ClusterVolumes,
   DrainPlan,
   NodeDrain,
+  PathCheck,
+  PathQuestion,
   Plugin,
   PluginPrivilege,
   RebalanceProgress,
@@ -139,6 +141,7 @@ export interface PostRoutes {
   '/skein/swarm/remote-containers': Post<{ Enabled: boolean }>;
   '/skein/volumes/default': Post<{ Default: string }>;
   '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: VolumeCheck };
+  '/skein/volumes/paths': { body: PathQuestion; answer: PathCheck };
   '/skein/swarm/network': CheckedPost<
     { DataPath: string; DataPathPort: number; AddAddrPools: string[] },
     { ID: string }

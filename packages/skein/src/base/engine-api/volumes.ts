@@ -131,6 +131,24 @@ export interface VolumeCheck {
   Warnings: string[];
 }
 
+export interface PathQuestion {
+  Paths: string[];
+  /** The placement constraints of each service. */
+  Constraints: Record<string, string[]>;
+}
+
+export interface PathCheck {
+  Nodes: {
+    Name: string;
+    /** The services of the question that may run on the node. */
+    Services: string[];
+    /** The node can run tasks whose files travel with the deployment. */
+    TakesFiles: boolean;
+    /** A path is absent if the node has not answered. `shared` means shared storage. */
+    Paths: Record<string, 'missing' | 'empty' | 'filled' | 'shared'>;
+  }[];
+}
+
 export interface Rebalancing {
   /** The tasks that are replaced, with their present nodes. */
   Tasks: (SlotName & {

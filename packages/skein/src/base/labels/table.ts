@@ -349,6 +349,16 @@ export const skeinLabels = {
     '`true`',
     'With `--compose`, if the service has `build`: it runs an image that [was not built for it](builds.md#image-and-build)',
   ),
+  sentFiles: {
+    ...ofStack(
+      'skein.stack.files',
+      'paths, as a JSON list',
+      "The secrets at these targets hold [the project's files](deployments.md#files-of-the-project), which the node unpacks",
+      ['container'],
+    ),
+    dockerd: 'harmful',
+    needs: { feature: 'sent-files', setting: 'a file that travels with the deployment' },
+  },
   servesEarly: ofStack(
     'skein.stack.serves-early',
     '`true`',

@@ -47,6 +47,8 @@ const builtIn = [
   'grant-limits',
   // The networks of the routing mesh and of the proxy can become encrypted while containers run.
   'late-encryption',
+  // The node unpacks the files of a project that travel with its deployment.
+  'sent-files',
 ] as const;
 
 /** Only nodes of 0.5.0 ask for these. */

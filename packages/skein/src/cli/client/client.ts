@@ -36,7 +36,7 @@ const shortPaths = [
   '_ping|info|version',
   '(?:services|tasks|nodes|networks|secrets|configs)(?:/[\\w.%-]+(?:/update)?)?',
   '(?:distribution|images|containers)/[\\w.%/-]*json',
-  'skein/(?:stacks/check|volumes/check|features|builds/\\w+)',
+  'skein/(?:stacks/check|volumes/(?:check|paths)|features|builds/\\w+)',
 ];
 const shortRequest = new RegExp(`^(?:/v[\\d.]+)?/(?:${shortPaths.join('|')})$`);
 

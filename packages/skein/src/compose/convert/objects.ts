@@ -78,7 +78,12 @@ export const asEmptyFile = (spec: DataSpec): DataSpec => ({
 export const isEmptyFile = ({ Data, Driver }: DataSpec): boolean => Data === undefined && Driver === undefined;
 
 /** @returns the data in base64. */
-export function dataOf(key: string, { file, content, environment }: ComposeFileObject, limit: InputLimit): string {
+export function dataOf(
+  key: string,
+  { file, content, environment, data }: ComposeFileObject,
+  limit: InputLimit,
+): string {
+  if (data) return data.toString('base64');
   if (content !== undefined) return Buffer.from(content).toString('base64');
   if (environment !== undefined) throw new CommandError(`${key}: set the variable ${environment}, which has its value`);
   if (file === undefined) throw new CommandError(`${key}: specify file, content, environment or external`);

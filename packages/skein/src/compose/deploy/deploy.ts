@@ -6,11 +6,13 @@ import { together } from '../../base/engine-client/together.ts';
 import { serviceWarningLines } from '../../base/labels/index.ts';
 import { checkServices } from '../convert/check.ts';
 import { serviceName } from '../convert/scope.ts';
+import { withProjectFiles } from '../project-files/index.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { BuiltImages, withoutBuildSecrets } from './build.ts';
 import { withChosenBuilds } from './build-choice.ts';
 import { checkWithManager } from './check.ts';
+import { withCollectors } from './collectors.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { objectWarningLines } from './label-warnings.ts';
@@ -34,13 +36,13 @@ export interface DeployOptions extends ImageOptions, Waiting {
 }
 
 /** Brings the swarm to the state that the stack describes. @throws CommandError in docker's words. */
-export async function deployStack(target: Target, written: Stack, options: DeployOptions): Promise<void> {
+export async function deployStack(target: Target, loaded: Stack, options: DeployOptions): Promise<void> {
   const checksFirst = options.compose || target.isDryRun;
   // Only the plan uses these answers. Removals and waits ask anew.
   const lists = new ReadAhead(target.client);
   const planning = { ...target, client: lists };
   const asked = target.client.get('/info');
-  readForPlan(lists, written.name, options);
+  readForPlan(lists, loaded.name, options);
   lists.begin([checksFirst && lists.list('/services'), options.compose && lists.list('/nodes')]);
   const info = await asked;
   // A worker's error for the first network would not explain the problem.
@@ -48,9 +50,11 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
     throw new CommandError(
       'this node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again',
     );
-  await requirePortScopes(lists, written);
+  await requirePortScopes(lists, loaded);
   // An invalid service or a failed build leaves the stack as it is.
-  checkServices(written);
+  checkServices(loaded);
+  const sent = await withProjectFiles(planning, loaded, options.compose);
+  const written = options.compose ? await withCollectors(planning, sent) : sent;
   if (checksFirst) await checkWithManager(lists, withoutBuildSecrets(written), options);
   const declared = await withDeclaredWriters(planning, written, options.compose);
   // dockerd lacks this member. A role does not see it, and may not fix a virtual IP.

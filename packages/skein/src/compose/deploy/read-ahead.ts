@@ -10,7 +10,7 @@ import type {
 } from '../../base/engine-api/index.ts';
 
 /** These requests change nothing. */
-const checks = ['/skein/stacks/check', '/skein/volumes/check'];
+const checks = ['/skein/stacks/check', '/skein/volumes/check', '/skein/volumes/paths'];
 /** A change to one of these leaves the other lists as they are. */
 const ownList = /^(?:\/skein)?(\/(?:networks|secrets|configs))\//;
 /** Services often share an image. */

@@ -9,8 +9,8 @@ import type { ComposeFile, ComposeService } from './schema.ts';
 import type { Volume } from './short-syntax.ts';
 import { mapValues } from './values.ts';
 
-/** @param directory of the project. @throws CommandError */
-export function adapted(reading: Reading, file: ComposeFile, project: string, directory: string): ComposeFile {
+/** @throws CommandError */
+export function adapted(reading: Reading, file: ComposeFile, project: string): ComposeFile {
   const limited = { ...file, services: mapValues(file.services, withResources) };
   if (!reading.compose) {
     if (Object.values(file.networks).some(({ driver }) => driver === 'bridge'))
@@ -26,7 +26,6 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
       .flatMap(([name, { condition }]) => (condition === 'service_completed_successfully' ? name : [])),
   );
   const services = mapValues(limited.services, (service, name): ComposeService => {
-    warnOfLocalPaths(reading, name, service, directory);
     checkDependencies(file, name);
     if (service.pull_policy && !service.build)
       reading.warn(
@@ -158,16 +157,4 @@ function withHostPath({ isShort, ...volume }: Volume): Volume {
   if (!creates) return volume;
   const isFile = existsSync(source) && !statSync(source).isDirectory();
   return { ...volume, bind: { ...bind, create_host_path: !isSystemPath(source) && !isFile } };
-}
-
-function warnOfLocalPaths(reading: Reading, name: string, service: ComposeService, directory: string): void {
-  if (service.deploy?.placement?.constraints?.length) return;
-  const paths = (service.volumes ?? []).flatMap(({ type, source = '' }) =>
-    type === 'bind' && `${source}/`.startsWith(`${directory}/`) ? `.${source.slice(directory.length)}` : [],
-  );
-  if (paths.length > 0)
-    reading.warn(
-      `services.${name}`,
-      `each node has its own ${paths.join(', ')}: with several nodes, use configs or deploy.placement.constraints`,
-    );
 }

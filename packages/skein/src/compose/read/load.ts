@@ -17,6 +17,8 @@ const newestVersion = 13;
 /** The merged files. `build` and `depends_on` are only present if they are to take effect. */
 export interface Stack extends ComposeFile {
   readonly name: string;
+  /** Of the first file. */
+  readonly directory: string;
   /** Services that were left out because their profiles are off. */
   readonly inactive: readonly string[];
 }
@@ -64,8 +66,8 @@ async function load(reading: Reading, paths: readonly string[]): Promise<Stack> 
   const merged = project.merge(sources);
   const profiles = options.profiles?.length ? options.profiles : (variables('COMPOSE_PROFILES') ?? '').split(',');
   const { file, inactive } = selectServices(reading, merged, profiles);
-  const stack = adapted(reading, project.complete(file), name, directory);
-  return { ...stack, name, inactive };
+  const stack = adapted(reading, project.complete(file), name);
+  return { ...stack, name, directory, inactive };
 }
 
 const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];

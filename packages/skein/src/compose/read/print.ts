@@ -42,7 +42,7 @@ function writtenService({ environment = {}, ports, volumes, ...service }: Compos
     ...service,
     ...(Object.keys(environment).length > 0 && { environment }),
     ports: ports?.map(({ address, ...port }) => ({ ...port, host_ip: address })),
-    volumes: volumes?.map(({ isShort: _isShort, ...volume }) => volume),
+    volumes: volumes?.map(({ isShort: _isShort, isRelative: _isRelative, ...volume }) => volume),
   };
 }
 

@@ -81,7 +81,7 @@ function boundPath(volume: Volume, directory: string, variables: Lookup): Volume
   if (volume.type !== 'bind') return volume;
   if (!volume.source) throw new CommandError('invalid mount config for type "bind": field Source must not be empty');
   const source = volume.source.startsWith('~') ? (variables('HOME') ?? '~') + volume.source.slice(1) : volume.source;
-  return { ...volume, source: isAbsolute(source) ? source : join(directory, source) };
+  return isAbsolute(source) ? { ...volume, source } : { ...volume, source: join(directory, source), isRelative: true };
 }
 
 interface Nameable {

@@ -362,7 +362,10 @@ export type ComposeFile = z.output<typeof file>;
 export type ComposeService = z.output<typeof service>;
 export type ComposeNetwork = z.output<typeof network>;
 export type ComposeVolume = z.output<typeof namedVolume>;
-export type ComposeFileObject = z.output<typeof fileObject>;
+export type ComposeFileObject = z.output<typeof fileObject> & {
+  /** A part of the project's files. No Compose file can set it. */
+  readonly data?: Buffer;
+};
 export type Attachment = z.output<typeof attachment>;
 export type ComposeBuild = z.output<typeof build>;
 export type Dependency = z.output<typeof dependency>;

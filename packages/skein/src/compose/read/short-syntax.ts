@@ -97,6 +97,8 @@ export interface Volume {
   readonly cluster?: object | undefined;
   /** Marks a bind mount in the short syntax, whose source `docker compose` creates. */
   readonly isShort?: boolean;
+  /** Marks a bind mount whose source the file gives relative to the project. */
+  readonly isRelative?: boolean;
 }
 
 const propagations = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'];

@@ -1,9 +1,9 @@
 /** Collects what a container's host knows about why it ended, or is unhealthy. */
-import { readFile } from 'node:fs/promises';
 import type { Evidence } from '../../base/containers/evidence.ts';
 import { hasCode, type Logger, unlessAborted } from '../../base/index.ts';
 import { excerptOf, type Inputs } from '../../base/text/excerpt.ts';
 import type { Container } from './lifecycle/container.ts';
+import { textsOf } from './lifecycle/given-files.ts';
 
 /** Enough to get past a stack trace. */
 const tail = 60;
@@ -33,11 +33,8 @@ export async function evidenceOf(container: Container, about: 'exit' | 'health',
 }
 
 async function inputsOf({ record: { files, config } }: Container): Promise<Inputs> {
-  const read = (wanted: boolean) =>
-    Promise.all(files.flatMap(({ source, isConfig = false }) => (isConfig === wanted ? readFile(source, 'utf8') : [])));
-  const [secrets, configs] = await Promise.all([read(false), read(true)]);
   const command = [config.Entrypoint, config.Cmd, config.Healthcheck?.Test].flatMap((words) => words ?? []);
-  return { secrets, configs, variables: config.Env, command };
+  return { ...(await textsOf(files)), variables: config.Env, command };
 }
 
 /** @param until milliseconds since the epoch. Later lines belong to the next run. */

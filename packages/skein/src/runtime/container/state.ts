@@ -62,7 +62,7 @@ export interface ContainerRecord {
   starting?: true;
   restartCount: number;
   /** Secrets and configs: path inside → file in the run directory. */
-  files: { path: string; source: string; isConfig?: boolean }[];
+  files: { path: string; source: string; isConfig?: boolean; isTree?: boolean }[];
   /** The end of the last run. `at`: when its output was logged, in milliseconds since the epoch. */
   lastExit?: {
     code: number;

@@ -5,6 +5,8 @@ import type {
   DrainPlan,
   HttpsSettings,
   NodeDrain,
+  PathCheck,
+  PathQuestion,
   RebalanceProgress,
   Rebalancing,
   Vacating,
@@ -172,6 +174,7 @@ export interface VolumeRequests {
   remove(volume: string, node: string, signal: AbortSignal, force?: boolean): Promise<void>;
   planDrain(node: string, signal: AbortSignal, leaveBehind?: boolean): Promise<DrainPlan>;
   check(specs: readonly ServiceSpec[], signal: AbortSignal): Promise<VolumeCheck>;
+  paths(question: PathQuestion, signal: AbortSignal): Promise<PathCheck>;
   /** @returns warnings about volumes that the tasks will not get as the user may expect. */
   warnings(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]>;
 }

@@ -1,4 +1,6 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
+import { unpackTree } from '../../base/archive/file-tree.ts';
+import { partTarget, sentTargets } from '../../base/containers/sent-files.ts';
 import { errorText, hostAccessOf, parseUserId, printable } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
@@ -11,7 +13,13 @@ import {
   Privileges_SeccompOpts_SeccompMode,
   type SecretReference,
 } from '../../base/swarmkit/gen/types_pb.js';
-import type { ContainerConfig, ContainerFile, Healthcheck, HostConfig } from '../../runtime/container/types.ts';
+import type {
+  ContainerConfig,
+  ContainerFile,
+  Healthcheck,
+  HostConfig,
+  SingleFile,
+} from '../../runtime/container/types.ts';
 import type { Dependencies } from '../../swarm/agent/types.ts';
 import {
   checkTaskTemplates,
@@ -155,7 +163,7 @@ function securityOptions(spec: ContainerSpec): string[] {
 }
 
 /**
- * @returns the secrets and configs of a task as files, with templates expanded.
+ * @returns the secrets, configs and project files of a task, with templates expanded.
  * @throws Error if one was not assigned to this node, or if its template is invalid.
  */
 export function taskFiles(spec: ContainerSpec, dependencies: Dependencies, context: TemplateContext): ContainerFile[] {
@@ -188,8 +196,14 @@ export function taskFiles(spec: ContainerSpec, dependencies: Dependencies, conte
     }
   };
   const files: ContainerFile[] = [];
+  const parts = new Set<SecretReference>();
+  for (const path of sentTargets(spec.labels)) {
+    const own = partsOf(path, spec.secrets);
+    files.push({ path, tree: unpackTree(path, Buffer.concat(own.map((part) => secretData(part).data))) });
+    for (const part of own) parts.add(part);
+  }
   for (const reference of spec.secrets)
-    if (reference.file)
+    if (reference.file && !parts.has(reference))
       files.push(
         file(reference.file, `secret ${reference.secretName}`, secretsDirectory, contents(secretData(reference))),
       );
@@ -200,6 +214,12 @@ export function taskFiles(spec: ContainerSpec, dependencies: Dependencies, conte
     files.push({ ...config, isConfig: true });
   }
   return files;
+}
+
+/** @returns the secrets with a project's files for this target, in their order. */
+function partsOf(target: string, secrets: readonly SecretReference[], index = 0): SecretReference[] {
+  const part = secrets.find(({ file }) => file?.name === partTarget(target, index));
+  return part ? [part, ...partsOf(target, secrets, index + 1)] : [];
 }
 
 interface Payload {
@@ -227,7 +247,7 @@ function fileOf({ target }: ConfigReference): FileTarget | undefined {
   return target.case === 'file' ? target.value : undefined;
 }
 
-function file(target: FileTarget, what: string, directory: string, contents: Uint8Array): ContainerFile {
+function file(target: FileTarget, what: string, directory: string, contents: Uint8Array): SingleFile {
   const path = target.name.startsWith('/') ? target.name : `${directory === '/' ? '' : directory}/${target.name}`;
   const uid = parseUserId(target.uid, `${what}: uid`);
   const gid = parseUserId(target.gid, `${what}: gid`);

@@ -110,7 +110,7 @@ test('only secrets and configs with template driver golang are expanded', () => 
   const dependencies = { secret: () => secret, config: (id: string) => configs.get(id) };
   const files = taskFiles(spec, dependencies, context);
   assert.deepEqual(
-    files.map(({ path, contents }) => [path, Buffer.from(contents).toString()]),
+    files.map((file) => [file.path, 'contents' in file && Buffer.from(file.contents).toString()]),
     [
       ['/run/secrets/pw', 'hunter2'],
       ['/etc/plain', '{{secret "pw"}}@{{.Service.Name}}'],

@@ -59,6 +59,7 @@ function comparable({ endings, requests }: Deployed): string {
         .sort(),
     })),
     requests: requests
+      .filter(({ line }) => !line.includes('/skein/volumes/paths'))
       .toSorted((left, right) => (key(left) < key(right) ? -1 : 1))
       .map(({ line, body }) => ({ line, body: withoutEmpty(body) })),
   };

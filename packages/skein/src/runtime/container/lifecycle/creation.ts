@@ -17,15 +17,9 @@ import { deleteTask } from '../process/exit.ts';
 import { checkLogConfig } from '../process/log-config.ts';
 import { type ContainerRecord, initialState } from '../state.ts';
 import type { ContainerCreate } from '../types.ts';
+import { writeContainerFiles } from './given-files.ts';
 import { findInit } from './init.ts';
-import {
-  discardContainer,
-  effectiveMounts,
-  prepareContainer,
-  removeRunDirectory,
-  writeContainerFiles,
-  writeEtcFiles,
-} from './prepare.ts';
+import { discardContainer, effectiveMounts, prepareContainer, removeRunDirectory, writeEtcFiles } from './prepare.ts';
 import { signalNumber } from './signals.ts';
 
 /** Rejects what would fail at the start. @throws SkeinError InvalidArgument. */

@@ -1,5 +1,5 @@
 /** Prepares a container for its start: files in /etc, snapshot, containerd record and specification. */
-import { chmod, chown, constants, mkdir, open, realpath, rm, symlink, writeFile } from 'node:fs/promises';
+import { constants, mkdir, open, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorText, ifCode, invalid, SkeinError } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
@@ -10,14 +10,7 @@ import { readAccounts } from '../files/accounts.ts';
 import { openStoppedRoot } from '../files/container-root.ts';
 import { at } from '../files/root-directory.ts';
 import { hasRecursiveReadOnly } from '../host.ts';
-import {
-  filesPlace,
-  makeMemoryDirectory,
-  mountSharedMemory,
-  mountsBelow,
-  sharedMemoryPlace,
-  unmount,
-} from '../mounts/mounts.ts';
+import { mountSharedMemory, mountsBelow, sharedMemoryPlace, unmount } from '../mounts/mounts.ts';
 import { checkPropagation, followingDaemon, rootPropagation } from '../mounts/propagation.ts';
 import type { MountSources } from '../mounts/sources.ts';
 import { withCdiDevices } from '../oci/cdi.ts';
@@ -29,8 +22,9 @@ import { containerSpec, type JoinedNamespaces } from '../oci/spec.ts';
 import type { OciSpec } from '../oci/types.ts';
 import { resolveUser } from '../oci/user.ts';
 import type { ContainerRecord } from '../state.ts';
-import type { ContainerFile, MountSpec } from '../types.ts';
+import type { MountSpec } from '../types.ts';
 import { userFiles } from '../user-paths/index.ts';
+import { giveToUser } from './given-files.ts';
 import { findInit, initPath } from './init.ts';
 
 export const runtimeName = 'io.containerd.runc.v2';
@@ -74,25 +68,6 @@ async function markRoot(context: Context, id: string): Promise<void> {
 
   await writeFile(at(top, '.dockerenv'), '', { flag: 'wx', mode: 0o755 }).catch(ifCode('EEXIST'));
   await symlink('/proc/mounts', at(etc, 'mtab')).catch(ifCode('EEXIST'));
-}
-
-/** Writes secrets and configs to memory. @returns their paths. */
-export async function writeContainerFiles(
-  runDirectory: string,
-  files: readonly ContainerFile[],
-): Promise<ContainerRecord['files']> {
-  if (files.length === 0) return [];
-  const directory = join(runDirectory, filesPlace);
-  await makeMemoryDirectory(directory, 0o711);
-  const written: ContainerRecord['files'] = [];
-  for (const [position, file] of files.entries()) {
-    const source = join(directory, String(position));
-    await writeFile(source, file.contents, { mode: 0o600 });
-    await chown(source, file.uid, file.gid);
-    await chmod(source, file.mode);
-    written.push({ path: file.path, source, ...(file.isConfig && { isConfig: true }) });
-  }
-  return written;
 }
 
 /** Waits of 100 ms, 200 ms and so on for copies of mounts that another container's file tree has for a moment. */
@@ -192,6 +167,7 @@ async function buildSpec(
 ): Promise<OciSpec> {
   await using root = await openStoppedRoot(context, record.id, { writable: false });
   const user = resolveUser(record.config.User, await readAccounts(root), record.hostConfig.GroupAdd);
+  await giveToUser(record.files, user);
   await grantRealtime(cgroupOf(context, record), record.hostConfig);
   const spec = containerSpec({
     config: record.config,

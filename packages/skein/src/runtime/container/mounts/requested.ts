@@ -69,11 +69,13 @@ export function requestedMounts(
 const placeOf = (path: string): string => posix.resolve('/', path);
 
 /** A mount replaces a file at its path. A bind or a subpath may be another file, but a directory is never meant. */
-function requireVisible({ path, isConfig }: ContainerFile, mounts: readonly ContainerMount[]): void {
+function requireVisible(file: ContainerFile, mounts: readonly ContainerMount[]): void {
+  const { path } = file;
+  const what = 'tree' in file ? 'path of the project' : file.isConfig ? 'config' : 'secret';
   const { Type, VolumeOptions } = mounts.find(({ Target }) => Target === placeOf(path)) ?? {};
   if (Type === 'tmpfs' || (Type === 'volume' && !VolumeOptions?.Subpath))
     throw rejected(
-      `Duplicate mount point: ${placeOf(path)} has a ${isConfig ? 'config' : 'secret'} and a ${Type}: give one of them another target`,
+      `Duplicate mount point: ${placeOf(path)} has a ${what} and a ${Type}: give one of them another target`,
     );
 }
 

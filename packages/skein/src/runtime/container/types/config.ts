@@ -1,4 +1,5 @@
 /** The settings of a new container. Field names are the Docker Engine API's, so the engine passes them through. */
+import type { TreeEntry } from '../../../base/archive/file-tree.ts';
 import type { DeviceRequest } from '../../../base/index.ts';
 import type { MountSpec } from './mounts.ts';
 
@@ -168,8 +169,17 @@ export interface RestartPolicy {
   MaximumRetryCount: number;
 }
 
-/** A file put into the container, such as a secret or a config. */
-export interface ContainerFile {
+export type ContainerFile = SingleFile | SentTree;
+
+/** A file or directory of a project. */
+interface SentTree {
+  /** Inside the container. */
+  path: string;
+  tree: readonly TreeEntry[];
+}
+
+/** A secret or a config. */
+export interface SingleFile {
   /** Inside the container. */
   path: string;
   contents: Uint8Array;

@@ -14,6 +14,7 @@ import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { checkVolumes } from '../deployment/check.ts';
 import { openSlots, placementWarnings } from '../deployment/forecast.ts';
 import { optionWarnings } from '../deployment/options.ts';
+import { checkPaths } from '../deployment/paths.ts';
 import { serviceOf } from '../deployment/planned.ts';
 import { mayGainTie, newTieNote } from '../deployment/ties.ts';
 import { isAlive, isWanted } from '../tasks.ts';
@@ -270,6 +271,12 @@ export class VolumeControl implements VolumeRequests {
     const paths = mounts.map(({ source }) => source).filter(isPath);
     const { inventories } = await this.#ask(signal, { on: () => mounts.length > 0, paths });
     return this.#store.view((tx) => checkVolumes(tx, specs, inventories, this.#now()));
+  }
+
+  async paths(question: api.PathQuestion, signal: AbortSignal): Promise<api.PathCheck> {
+    const paths = question.Paths.filter(isPath);
+    const { inventories } = await this.#ask(signal, { on: () => paths.length > 0, paths });
+    return this.#store.view((tx) => checkPaths(tx, question, inventories));
   }
 
   async warnings(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]> {
