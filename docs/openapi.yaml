@@ -5039,11 +5039,14 @@ components:
           items:
             type: object
             required:
+              - ID
               - Name
               - Services
               - TakesFiles
               - Paths
             properties:
+              ID:
+                type: string
               Name:
                 type: string
               Services:

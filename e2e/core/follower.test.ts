@@ -179,6 +179,8 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     const unmatched = encodeURIComponent('{"label":["nothing"]}');
     assert.deepEqual(at(await call('POST', `/skein/disks/prune?filters=${unmatched}`), 'Failures'), []);
     assert.deepEqual(at(await call('POST', '/skein/volumes/check', { Services: [] }), 'Errors'), []);
+    const ofPaths = await call('POST', '/skein/volumes/paths', { Paths: ['/etc'], Constraints: {} });
+    assert.ok(asList(at(ofPaths, 'Nodes')).some((node) => at(at(node, 'Paths'), '/etc') === 'filled'));
     const onPort = (Name: string) => ({
       Name,
       TaskTemplate: { ContainerSpec: { Image: 'ubuntu' } },

@@ -58,7 +58,7 @@ const check: z.ZodType<VolumeCheck> = object({
 });
 const paths: z.ZodType<PathCheck> = object({
   Nodes: z.array(
-    object({ Name: text, Services: texts, TakesFiles: z.boolean(), Paths: z.record(text, word<'filled'>()) }),
+    object({ ID: text, Name: text, Services: texts, TakesFiles: z.boolean(), Paths: z.record(text, word<'filled'>()) }),
   ),
 });
 const plan: z.ZodType<DrainPlan> = object({

@@ -139,6 +139,7 @@ export interface PathQuestion {
 
 export interface PathCheck {
   Nodes: {
+    ID: string;
     Name: string;
     /** The services of the question that may run on the node. */
     Services: string[];

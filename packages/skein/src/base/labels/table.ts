@@ -337,7 +337,7 @@ export const skeinLabels = {
   plannedNode: ofStack(
     'skein.stack.node',
     'a node ID',
-    'With `--compose`, for services that [share data](deployments.md#services-that-share-data): the node that their first tasks try first',
+    'For services that [share data](deployments.md#services-that-share-data), or write to a path of the project: the node that their first tasks try first',
   ),
   ranAgain: ofStack(
     'skein.stack.ran-again',

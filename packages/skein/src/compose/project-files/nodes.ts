@@ -7,7 +7,8 @@ import type { ProjectMount } from './mounts.ts';
 
 export type NodeView = PathCheck['Nodes'][number];
 
-const [forbidden, notFound] = [403, 404];
+/** A role or a proxy refuses the question, or the manager lacks the route. */
+const unserved = [403, 404, 405];
 
 /** @returns undefined for a manager of an earlier release, or a dockerd. */
 export async function askNodes(
@@ -20,7 +21,7 @@ export async function askNodes(
     client.post('/skein/volumes/paths', { body: { Paths, Constraints } }).then(
       ({ Nodes }) => Nodes,
       (error: unknown) => {
-        if (error instanceof EngineError && [forbidden, notFound].includes(error.status)) return undefined;
+        if (error instanceof EngineError && unserved.includes(error.status)) return undefined;
         throw error;
       },
     );

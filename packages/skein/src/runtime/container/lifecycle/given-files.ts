@@ -62,12 +62,12 @@ const maxProjectBytes = 256 * 1024;
 export async function textsOf(files: Written): Promise<{ secrets: string[]; configs: string[] }> {
   const [secrets, configs, ofProject]: [string[], string[], Found[]] = [[], [], []];
   for (const { source, isConfig, isTree } of files)
-    if (isTree) ofProject.push(...(await Array.fromAsync(walk(source))).filter(({ stat }) => stat.isFile()));
+    if (isTree) for await (const found of walk(source)) ofProject.push(found);
     else (isConfig ? configs : secrets).push(await readFile(source, 'utf8'));
   ofProject.sort((a, b) => Number(b.isPrivate) - Number(a.isPrivate) || a.stat.size - b.stat.size);
   let room = maxProjectBytes;
   for (const { path, stat, isPrivate } of ofProject) {
-    if (stat.size > room) continue;
+    if (!stat.isFile() || stat.size > room) continue;
     room -= stat.size;
     (isPrivate ? secrets : configs).push(await readFile(path, 'utf8'));
   }
