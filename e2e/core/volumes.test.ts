@@ -112,6 +112,7 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
     await eventually('the container is gone', async () => (await sh('docker ps -aq -f name=safe', 'node2')) === '');
     assert.doesNotMatch(await sh('docker volume prune -af', 'node2'), /safe/);
     await fails('skein volume rm --node node2 safe', /service safe may need its data.*--force/);
+    assert.match((await cluster.runAsync('node2', 'docker volume rm safe')).stderr, /in use by a service.*--force/);
     await sh(`mount -t tmpfs tmpfs ${volumes}`, 'node2');
     await scale(1);
     await eventually('the task waits', async () =>
@@ -125,6 +126,8 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
     assert.equal(await sh('skein service exec safe cat /data/f'), 'rows');
     const stale = await cluster.runAsync('node2', 'docker run --rm -v safe:/data ubuntu true');
     assert.match(stale.stderr, /volume safe on this host is stale, because a copy on node3 has replaced it/);
+    assert.doesNotMatch(await sh('docker volume prune -af', 'node2'), /safe/);
+    await eventually('the stale copy is removed', () => sh('docker volume rm safe', 'node2'));
     await sh('docker service rm safe');
   });
 
@@ -277,7 +280,7 @@ volumes: {data: {}, memory: {driver_opts: {type: tmpfs, device: tmpfs, o: size=$
       );
       await only('node2', 'node3');
       const { stdout } = await cluster.runAsync('node1', 'skein doctor --only services');
-      assert.match(stdout, /log.1 runs on a new volume log/);
+      assert.match(stdout, /log.1 has left a copy of volume log/);
       await sh(
         /skein volume assign --from node3 log node2/.exec(stdout.replace(/\s+/g, ' '))?.[0] ?? assert.fail(stdout),
       );

@@ -1,5 +1,6 @@
 /** /nodes: list, inspect, update and remove. */
 
+import { hasCode } from '../../base/index.ts';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Membership as Membership } from '../../base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
@@ -45,7 +46,12 @@ export function nodeRoutes({ swarm }: Engine): Route[] {
     }),
     remove('/nodes/:id', (call) => {
       const control = swarm.control();
-      control.removeNode(control.findNode(pathParameter(call, 'id')).id, flagParameter(call, 'force'));
+      const reference = pathParameter(call, 'id');
+      try {
+        control.removeNode(control.findNode(reference).id, flagParameter(call, 'force'));
+      } catch (error) {
+        if (!hasCode(error, 'NotFound') || !control.removeForgottenNode(reference)) throw error;
+      }
       return empty(200);
     }),
   ];

@@ -2,7 +2,7 @@
 
 import * as z from 'zod';
 import type * as api from '../../base/engine-api/index.ts';
-import { ifCode } from '../../base/index.ts';
+import { errorText, ifCode, SkeinError } from '../../base/index.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import type { Filters, Volume } from '../../runtime/container/types.ts';
 import { unsupportedError } from '../errors.ts';
@@ -56,11 +56,32 @@ export function volumeRoutes(engine: Engine): Route[] {
     }),
     get('/volumes/:name', async (call) => json(await inspectVolume(engine, pathParameter(call, 'name')))),
     remove('/volumes/:name', async (call) => {
-      await noticeLoss(engine, pathParameter(call, 'name'));
-      await volumes.remove(pathParameter(call, 'name'), { force: flagParameter(call, 'force') });
+      const [name, force] = [pathParameter(call, 'name'), flagParameter(call, 'force')];
+      await noticeLoss(engine, name);
+      if (!force) await requireUnneeded(engine, name, call.signal);
+      await volumes.remove(name, { force });
       return empty(204);
     }),
   ];
+}
+
+/** A service that is scaled to zero, or waits for another node, has no container that would hold its volume. */
+async function requireUnneeded(
+  { runtime: { volumes }, nodes }: Engine,
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const volume = await volumes.inspect(name).catch(ifCode('NotFound'));
+  if (!volume || volumes.users(name).length > 0) return;
+  const remedy = 'To give its data up, add --force';
+  const isNeeded = await nodes.volumeNeeds.isNeeded(volume, signal, true).catch((cause: unknown) => {
+    throw new SkeinError('Unavailable', `remove ${name}: ${errorText(cause)}. ${remedy}`, { cause });
+  });
+  if (isNeeded)
+    throw new SkeinError(
+      'Conflict',
+      `remove ${name}: volume is in use by a service, and no other node has shown a copy that replaces it: see "skein volume ls --cluster". ${remedy}`,
+    );
 }
 
 /** Frees the name of a volume that its plugin no longer has. */

@@ -80,6 +80,7 @@ export class FakeControl {
       removeNode: (id) => {
         throw new RpcError('FailedPrecondition', `node ${id} is not down and can't be removed`);
       },
+      removeForgottenNode: () => false,
       createNetwork: (spec) => {
         const vni = this.#vni++;
         return this.#create('network', spec, {

@@ -16,7 +16,7 @@ import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orches
 import { Rebalancer } from './rebalance/index.ts';
 import { Scheduler } from './scheduler/index.ts';
 import { Spares, type Successors } from './successors/index.ts';
-import { TaskRecall } from './volumes/recall.ts';
+import { ForgottenNodesWait, TaskRecall } from './volumes/recall.ts';
 import { ClaimRecorder } from './volumes/recorder.ts';
 import type { Survey } from './volumes/survey.ts';
 
@@ -40,6 +40,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
     // First, so that a task's successor finds its claims.
     new ClaimRecorder(options, options.survey),
     new TaskRecall(options),
+    new ForgottenNodesWait(options),
     new Orchestrator(options, { successors: options.successors, spares }),
     new ProxyKeeper(options, (tx) => {
       reconcileProxy(tx, options, checkNewProxy);

@@ -104,6 +104,8 @@ export interface Control {
   findNode(reference: string): Node;
   updateNode(id: string, version: bigint, spec: NodeSpec): Node;
   removeNode(id: string, force: boolean): void;
+  /** Gives up a node that joined after the restored backup. @returns false if none has this ID or host name. */
+  removeForgottenNode(reference: string): boolean;
 
   createNetwork(spec: NetworkSpec): Network;
   findNetwork(reference: string): Network;
@@ -172,6 +174,8 @@ export interface VolumeRequests {
   assign(request: Relocation & { readonly Empty: boolean }, signal: AbortSignal): Promise<VolumeAssignment>;
   /** Removes a node's copy with the containers of ended tasks that mount it, unless a task uses it. @param force also if a service needs it. */
   remove(volume: string, node: string, signal: AbortSignal, force?: boolean): Promise<void>;
+  /** @param slot the volume's label `skein.slot`. @returns whether `volume rm` on that node has to keep its copy for a service. */
+  isNeeded(volume: string, nodeId: string, slot: string, signal: AbortSignal): Promise<boolean>;
   planDrain(node: string, signal: AbortSignal, leaveBehind?: boolean): Promise<DrainPlan>;
   check(specs: readonly ServiceSpec[], signal: AbortSignal): Promise<VolumeCheck>;
   paths(question: PathQuestion, signal: AbortSignal): Promise<PathCheck>;

@@ -17,7 +17,7 @@ export { allPorts, readScopes, separatePorts } from './port-scopes.ts';
 export { dueAfter, type Schedule, scheduleOf, scheduleProblems, scheduleToleranceMs } from './schedule.ts';
 export { type Holders, judgeMount, type LocalCopy } from './stand-in.ts';
 export { admit, checkCopy, type Expected, mustWaitFor, type Refusal, type Step } from './volume-check.ts';
-export { arrivedAs, checkSource, wasMovedAway, withoutSeal } from './volume-move.ts';
+export { arrivedAs, checkSource, mayOverwrite, wasMovedAway, withoutSeal } from './volume-move.ts';
 export {
   cacheLabel,
   isSharedStorage,

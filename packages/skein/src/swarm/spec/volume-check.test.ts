@@ -13,7 +13,7 @@ import { checkSource } from './volume-move.ts';
 
 const facts = { exists: true, identity: { data: 'a', generation: 1, owner: 'db.1' }, removals: [] };
 const chosen = { volume: 'data', data: 'a', generation: 2, need: Need.CHOSEN };
-const renewed = { data: 'a', generation: 2, owner: 'db.1' };
+const renewed = { data: 'a', generation: 2, owner: 'db.1', earlier: [1] };
 
 test('a chosen copy keeps its owner when a move begins', () => {
   const successor = { how: 'moved', nodeId: 'n2', node: 'host-n2', generation: 3 } as const;
@@ -25,7 +25,7 @@ test('a chosen copy keeps its owner until another writer starts', () => {
   const start = (role: Role) => admit(task, create(ExpectedVolumeSchema, { ...chosen, role }), facts, 'start', 'b');
   assert.deepEqual(start(Role.READER), { change: renewed });
   assert.deepEqual(start(Role.JOB), { change: renewed });
-  assert.deepEqual(start(Role.WRITER), { change: { ...renewed, owner: 'other.1' } });
+  assert.deepEqual(start(Role.WRITER), { change: { ...renewed, owner: 'other.1', writers: { 'other.1': 2 } } });
 });
 
 test('an empty copy, and one that continues other data, do not get the former owner', () => {
@@ -34,7 +34,7 @@ test('an empty copy, and one that continues other data, do not get the former ow
     setsAside: true,
   });
   assert.deepEqual(checkCopy({ ...chosen, data: 'b' }, facts, ''), {
-    identity: { data: 'b', generation: 2 },
+    identity: { data: 'b', generation: 2, earlier: [1] },
     setsAside: false,
   });
 });

@@ -1,10 +1,12 @@
 /** Decides whether a node's copy of a volume is the one that a task may use. Nodes have the last word, and managers look ahead. */
 
 import {
+  historyOf,
   isRetired,
   lastGeneration,
   type VolumeIdentity,
   type VolumeRemoval,
+  withWriter,
 } from '../../base/containers/volume-identity.ts';
 import {
   type ExpectedVolume,
@@ -48,7 +50,8 @@ export function checkCopy(expected: Expected, facts: CopyFacts, newData: string)
     const setsAside = need === Need.EMPTY && identity !== undefined;
     // Without the owner, a restored store could not tell whose data this is.
     const owner = !setsAside && identity?.data === data && identity.owner;
-    return { identity: { data, generation, ...(owner && { owner }) }, setsAside };
+    const history = !setsAside && identity && historyOf(identity);
+    return { identity: { data, generation, ...(owner && { owner }), ...history }, setsAside };
   }
   if (!identity && data !== '' && need === Need.CREATED && !isOvertaken) return { identity: { data, generation } };
   if (identity?.successor) return { fault: 'replaced', text: `was replaced by a copy on ${identity.successor.node}` };
@@ -83,11 +86,10 @@ export function admit(
   if (setsAside && facts.isBusy) return { refusal: `waiting for the containers on the old volume ${volume} to stop` };
   if (setsAside) return { change: 'set aside' };
   if (!facts.exists || (step === 'prepare' && !isRetired(facts.identity))) return { change: undefined };
-  const takesOver =
-    role === Role.WRITER &&
-    task.slot > 0n &&
-    (isExclusive || identity.owner === undefined || expected.need === Need.CHOSEN);
-  return { change: takesOver ? { ...identity, owner: `${task.serviceAnnotations?.name}.${task.slot}` } : identity };
+  if (role !== Role.WRITER || task.slot === 0n) return { change: identity };
+  const slot = `${task.serviceAnnotations?.name}.${task.slot}`;
+  const takesOver = isExclusive || identity.owner === undefined || expected.need === Need.CHOSEN;
+  return { change: withWriter(takesOver ? { ...identity, owner: slot } : identity, slot) };
 }
 
 /**

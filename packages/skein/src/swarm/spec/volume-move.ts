@@ -1,5 +1,5 @@
 /** Computes the identities of a move's source and target. */
-import type { Successor, VolumeIdentity } from '../../base/containers/volume-identity.ts';
+import { continues, historyOf, type Successor, type VolumeIdentity } from '../../base/containers/volume-identity.ts';
 import { type CopyFacts, checkCopy, type Expected, type Refusal } from './volume-check.ts';
 
 /** @returns the identity as it was before this move sealed the copy. */
@@ -43,8 +43,13 @@ export const arrivedAs = (
     data: source.data,
     ...(source.owner && { owner: source.owner }),
     generation: generation ?? source.generation + 1,
+    ...historyOf(source),
   };
 
 /** @returns whether a copy that the managers call stale agrees. That of an earlier release has no identity. */
 export const wasMovedAway = (identity: VolumeIdentity | undefined): boolean =>
   !identity || identity.successor?.how === 'moved';
+
+/** A source that began empty after a failover lacks the files of the target's stale copy, which may be the last one. */
+export const mayOverwrite = (source: VolumeIdentity | undefined, stale: VolumeIdentity | undefined): boolean =>
+  source !== undefined && stale !== undefined && continues(source, stale);

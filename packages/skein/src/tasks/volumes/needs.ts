@@ -1,13 +1,13 @@
-/** Tells a prune whether a service needs a volume that no container mounts. Workers ask a manager. */
+/** Tells a prune or `volume rm` whether a service needs a volume that no container mounts. Workers ask a manager. */
 import * as z from 'zod';
-import { isRetired, lastGeneration } from '../../base/containers/volume-identity.ts';
+import { originalName } from '../../base/containers/volume-identity.ts';
 import type { Volume, Volumes } from '../../runtime/container/types.ts';
 import { isPrunable } from '../../swarm/manager/index.ts';
 import { slotLabel } from '../../swarm/spec/index.ts';
 import { askManagers, type NeedsOptions } from '../ask-managers.ts';
 
 const neededQuestion = 'volume-needed';
-const neededShape = z.object({ volume: z.string(), slot: z.string(), replacedIn: z.number().optional() });
+const neededShape = z.object({ volume: z.string(), slot: z.string(), isNamed: z.boolean().optional() });
 
 export class VolumeNeeds {
   readonly #options: NeedsOptions;
@@ -20,20 +20,18 @@ export class VolumeNeeds {
     options.queries.answer(neededQuestion, async (request, { nodeId }, signal) => {
       const { swarm } = options;
       await swarm.managerGroup()?.current(signal);
-      return !swarm.control().store.view((tx) => isPrunable(tx, nodeId, neededShape.parse(request)));
+      const { volume, slot, isNamed } = neededShape.parse(request);
+      const { store, volumes: copies } = swarm.control();
+      if (isNamed) return await copies.isNeeded(volume, nodeId, slot, signal);
+      return !store.view((tx) => isPrunable(tx, nodeId, volume, slot));
     });
   }
 
-  /** @throws SkeinError Unavailable if a task has used the volume, and no manager knows. */
-  async isNeeded({ Name: volume, Labels: labels }: Volume, signal: AbortSignal): Promise<boolean> {
-    const [identity, slot = ''] = [this.#volumes.identityOf(volume), labels?.[slotLabel]];
-    if (!identity && slot === '') return false;
-    return await askManagers(
-      this.#options,
-      neededQuestion,
-      { volume, slot, ...(isRetired(identity) && { replacedIn: lastGeneration(identity) }) },
-      'volumes',
-      signal,
-    );
+  /** @param isNamed false for a prune. @throws SkeinError Unavailable if a task has used the volume, and no manager knows. */
+  async isNeeded({ Name: volume, Labels: labels }: Volume, signal: AbortSignal, isNamed = false): Promise<boolean> {
+    const slot = labels?.[slotLabel] ?? '';
+    const isAside = originalName(volume) !== volume;
+    if (slot === '' && !isAside && !this.#volumes.identityOf(volume)) return false;
+    return await askManagers(this.#options, neededQuestion, { volume, slot, isNamed }, 'volumes', signal);
   }
 }

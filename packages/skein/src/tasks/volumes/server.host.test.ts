@@ -69,7 +69,7 @@ test('a move seals its source, and a move back replaces that only while it is un
   using nodes = await twoNodes();
   nodes.sh('a', 'echo old >file');
   await nodes.move('a', 'b', 2);
-  assert.deepEqual(nodes.b.identityOf('data'), { data: nodes.a.identityOf('data')?.data, generation: 2 });
+  assert.deepEqual(nodes.b.identityOf('data'), { data: nodes.a.identityOf('data')?.data, generation: 2, earlier: [1] });
   await assert.rejects(
     nodes.a.hold('data', 'backup'),
     /volume data on this host is stale, because a copy on b has replaced it/,

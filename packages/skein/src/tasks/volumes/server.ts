@@ -20,7 +20,7 @@ import {
   volumeOrder,
   volumesChannel,
 } from '../../swarm/rpc/index.ts';
-import { arrivedAs, checkSource, wasMovedAway } from '../../swarm/spec/index.ts';
+import { arrivedAs, checkSource, mayOverwrite, wasMovedAway } from '../../swarm/spec/index.ts';
 import { taskLabel } from '../executor/index.ts';
 import { adoptAll } from './adoption.ts';
 import { pack, unpack } from './archive.ts';
@@ -244,7 +244,9 @@ class VolumeServer {
       const identity = arrivedAs(source, generation);
       await this.#volumes.install(move, name, { labels, createdAt, identity }, async () => {
         const replaces = await this.#requireRoom(name, replace.includes(name));
-        return replaces && (await this.#wasWritten(name, signal)) !== false ? 'set aside' : undefined;
+        if (!replaces) return undefined;
+        const isSpare = mayOverwrite(source, this.#volumes.identityOf(name));
+        return isSpare && (await this.#wasWritten(name, signal)) === false ? undefined : 'set aside';
       });
     }
   }

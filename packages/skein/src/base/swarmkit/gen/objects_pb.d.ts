@@ -936,6 +936,20 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
    * @generated from field: bool has_chosen_vxlan = 1030;
    */
   hasChosenVxlan: boolean;
+
+  /**
+   * Skein's own: the host names of the nodes that joined after the backup which was restored, by node ID.
+   *
+   * @generated from field: map<string, string> forgotten_nodes = 1040;
+   */
+  forgottenNodes: { [key: string]: string };
+
+  /**
+   * Skein's own: set after a restore, until those nodes have had the time to call.
+   *
+   * @generated from field: bool awaits_forgotten_nodes = 1041;
+   */
+  awaitsForgottenNodes: boolean;
 };
 
 /**
@@ -1586,6 +1600,20 @@ export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
    * @generated from field: string target = 20;
    */
   target: string;
+
+  /**
+   * The last generations that the copy's files had before, as its disk has told.
+   *
+   * @generated from field: repeated double earlier = 30;
+   */
+  earlier: number[];
+
+  /**
+   * If only the disk has told of this slot: the generation in which the slot last started there.
+   *
+   * @generated from field: double started_in = 31;
+   */
+  startedIn: number;
 };
 
 /**

@@ -13,10 +13,10 @@ const leftBehind = findingKind(
   { ...common, name: 'volume-left-behind', reports: 'a slot that has failed over to a new volume' },
   ({ service, slot, volume, old, now }: NonNullable<ClusterFacts['leftVolumes']>[number]) => ({
     severity: 'warn',
-    subject: `${slot} runs on a new volume ${volume}`,
-    affects: `what ${slot} wrote on ${old}: it is still there, but not on ${now}`,
-    because: `${old} could not run the task, so it started on ${now}`,
-    remedy: `return to the old data: skein volume assign --from ${now} ${volume} ${old}; or keep the new: skein volume assign --from ${now} ${volume} ${now}`,
+    subject: `${slot} has left a copy of volume ${volume} on ${old}`,
+    affects: `what ${slot} wrote on ${old}: it is still there, but may be missing on ${now}`,
+    seen: `${slot} has changed to a copy on ${now}, and Skein knows of no move that brought its files along`,
+    remedy: `compare the files of both. Then keep the copy in use: skein volume assign --from ${now} ${volume} ${now}; or return to the older one, which lacks what was written since: skein volume assign --from ${now} ${volume} ${old}`,
     about: { services: [service], nodes: [old, now] },
   }),
 );

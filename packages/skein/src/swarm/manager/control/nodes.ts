@@ -5,12 +5,13 @@ import { type Cluster, ClusterSchema, type Node, NodeSchema } from '../../../bas
 import { type NodeSpec, NodeSpec_Membership, NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReplicationMember } from '../../replication/index.ts';
-import type { ReadTransaction } from '../../store/index.ts';
+import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { issuedDates } from '../ca/index.ts';
 import { givenUp, isDraining } from '../drain/index.ts';
 import { canLoseManager, checkCanManage } from '../group/requirements.ts';
 import { orphanTasks } from '../orchestrator/index.ts';
 import type { Control } from '../types.ts';
+import { dropForgottenNodes } from '../volumes/roll-call.ts';
 import { find, get, startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 
@@ -25,7 +26,7 @@ export function nodeControl({
   store,
   members = () => [],
   now = Date.now,
-}: ControlOptions): Pick<Control, 'findNode' | 'updateNode' | 'removeNode'> {
+}: ControlOptions): Pick<Control, 'findNode' | 'updateNode' | 'removeNode' | 'removeForgottenNode'> {
   return {
     findNode: (reference) => store.view((tx) => find(tx, 'node', reference)),
     updateNode: (id, version, spec) =>
@@ -50,16 +51,26 @@ export function nodeControl({
           );
         if (!force && node.status?.state === NodeStatus_State.READY)
           throw new RpcError('FailedPrecondition', `node ${id} is not down and can't be removed`);
-        for (const stored of tx.list('cluster')) {
-          const cluster = clone(ClusterSchema, stored);
-          blacklist(cluster, node, now());
-          cluster.exposedLamportTime = cluster.encryptionKeyLamportClock;
-          tx.update('cluster', cluster);
-        }
+        shutOut(tx, node, now());
         orphanTasks(tx, id, nodeDeletedMessage, now());
         tx.delete('node', id);
       }),
+    removeForgottenNode: (reference) =>
+      store.update((tx) => {
+        const ids = dropForgottenNodes(tx, reference);
+        for (const id of ids) shutOut(tx, create(NodeSchema, { id }), now());
+        return ids.length > 0;
+      }),
   };
+}
+
+function shutOut(tx: WriteTransaction, node: Node, now: number): void {
+  for (const stored of tx.list('cluster')) {
+    const cluster = clone(ClusterSchema, stored);
+    blacklist(cluster, node, now);
+    cluster.exposedLamportTime = cluster.encryptionKeyLamportClock;
+    tx.update('cluster', cluster);
+  }
 }
 
 /** The checks of swarmkit (manager/controlapi/node.go: UpdateNode), and Skein's own for a new manager. */

@@ -43,7 +43,8 @@ import { mountsOf, userOf } from '../volumes/data.ts';
 import { type Group, groupOf } from '../volumes/groups.ts';
 import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
-import { checkRemoval } from '../volumes/removal.ts';
+import { serviceNeeding } from '../volumes/needs.ts';
+import { checkRemoval, serviceNeedingCopy } from '../volumes/removal.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { nodesOf, whereIs } from '../volumes/whereabouts.ts';
 import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
@@ -243,13 +244,26 @@ export class VolumeControl implements VolumeRequests {
     const nodeId = this.#nodeId(node);
     // A node lists a container's anonymous volume only when it measures it.
     const measure = (): string[] => (/^[0-9a-f]{64}$/.test(volume) ? [volume] : []);
-    const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === nodeId, measure });
+    const { inventories, silent } = await this.#ask(signal, { on: this.#holders(volume, nodeId), measure });
     const request = { volume, node, nodeId, force, inventories, silence: silent.get(nodeId) };
     const isOnDisk = this.#store.view((tx) => checkRemoval(tx, request)) === 'disk';
     if (isOnDisk) await this.#nodes().order(nodeId, { op: 'remove', volume }, withTimeout(signal, measureTimeoutMs));
     this.#store.update((tx) =>
       changeClaims(tx, (claim) => (claim.nodeId === nodeId && claim.volume === volume ? [] : claim)),
     );
+  }
+
+  async isNeeded(volume: string, nodeId: string, slot: string, signal: AbortSignal): Promise<boolean> {
+    if (this.#store.view((tx) => serviceNeeding(tx, volume, slot)) === undefined) return false;
+    const { inventories } = await this.#ask(signal, { on: this.#holders(volume, nodeId) });
+    if (!inventories.has(nodeId)) return true;
+    return this.#store.view((tx) => serviceNeedingCopy(tx, { volume, nodeId, inventories })) !== undefined;
+  }
+
+  /** @returns a filter for one node, and for those whose copies may have replaced that node's. */
+  #holders(volume: string, nodeId: string): (node: Node) => boolean {
+    const claims = this.#store.view((tx) => claimsIn(tx).ofVolume(volume));
+    return ({ id }) => id === nodeId || claims.some((claim) => claim.nodeId === id);
   }
 
   async planDrain(node: string, signal: AbortSignal, mayLeave = false): Promise<api.DrainPlan> {

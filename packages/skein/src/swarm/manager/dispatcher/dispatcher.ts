@@ -31,6 +31,7 @@ import { endsRestoreWait, type RestoreWait } from '../restore-wait.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
 import { isAlive, isAttachment } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
+import { noteForgottenNode } from '../volumes/roll-call.ts';
 import { concernsTunnels, gossipAddress } from '../wireguard.ts';
 import { AssignmentSet } from './assignments.ts';
 import { Clones } from './clones.ts';
@@ -243,7 +244,10 @@ export class Dispatcher {
     checkDescription(request.description);
     const { nodeId, address: caller, isForwarded } = callerOf(context.values);
     const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
-    if (node === undefined) throw new RpcError('Unknown', 'node not found');
+    if (node === undefined) {
+      this.#options.store.update((tx) => noteForgottenNode(tx, nodeId, request.description));
+      throw new RpcError('Unknown', 'node not found');
+    }
     this.#refuseOutdated(nodeId, request);
     const isConnected = [...this.#sessionStreams.of(nodeId)].some((stream) => !this.#standIns.has(stream));
     this.#clones.admit(node, { request, address: caller, isConnected });

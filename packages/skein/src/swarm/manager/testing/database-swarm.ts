@@ -4,6 +4,7 @@ import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isWanted } from '../tasks.ts';
 import { changeClaims, isUnderWay, movesIn } from '../volumes/claims.ts';
+import { endWaitForForgottenNodes } from '../volumes/roll-call.ts';
 import { World } from './volume-model/world.ts';
 import { type Options, withVolumes } from './volume-specs.ts';
 
@@ -12,11 +13,22 @@ export const restartTicks = 20;
 
 /** A new swarm whose service `db` has written to `data` on n1. */
 export class Swarm extends World {
+  /** Most tests have no node that joined after the backup, so they skip that wait. */
+  awaitsForgottenNodes = false;
+
   static async with(options: Options = {}): Promise<Swarm> {
     const swarm = new Swarm((count) => count - 1);
     await swarm.restartLoops();
     await swarm.deploy(withVolumes('db', ['data'], options));
     return swarm;
+  }
+
+  override backUp(): ReturnType<World['backUp']> {
+    const restore = super.backUp();
+    return async (isNoticed) => {
+      await restore(isNoticed);
+      if (!this.awaitsForgottenNodes) this.store.update(endWaitForForgottenNodes);
+    };
   }
 
   async finish<T>(command: Promise<T>): Promise<T> {

@@ -5,7 +5,7 @@ import { type Clock, delay, newObjectId, SkeinError, unlessAborted } from '../..
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { partOf } from '../../../base/testing.ts';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
-import { admit, arrivedAs, checkSource, type Step, wasMovedAway } from '../../spec/index.ts';
+import { admit, arrivedAs, checkSource, mayOverwrite, type Step, wasMovedAway } from '../../spec/index.ts';
 
 type CopyOrder = Parameters<NodeVolumes['copy']>[0];
 type Order = Parameters<NodeVolumes['order']>[1];
@@ -118,6 +118,8 @@ export class FakeNodes {
   onPoint: (point: string) => void = () => {};
   /** Hears of the copies in each answer that reaches a manager. */
   onList: (copies: FakeVolume[]) => void = () => {};
+  /** Hears of each copy that a move has replaced. */
+  onOverwrite: (volume: string, copy: FakeVolume) => void = () => {};
   /** How long a list takes, and the transfer of one volume. */
   listMs = 10;
   transferMs = 0;
@@ -235,9 +237,12 @@ export class FakeNodes {
         if (!arrival?.isComplete)
           throw new SkeinError('FailedPrecondition', `the copy of volume ${volume} is incomplete`);
         node.requireRoom(volume, order.replace.includes(volume));
-        if (node.volumes.get(volume)?.isTouched) node.setAside(volume);
+        const old = node.volumes.get(volume);
+        const keepsOld = old?.isTouched || (old?.writes.length && !mayOverwrite(arrival.identity, old.identity));
+        if (keepsOld) node.setAside(volume);
         const identity = arrivedAs(arrival.identity, order.generation);
         node.volumes.set(volume, { writes: arrival.writes.splice(0), arrival: order.move, identity });
+        if (old && !keepsOld) this.onOverwrite(volume, old);
         await pause(`${volume} is installed`);
       }
     });

@@ -78,7 +78,7 @@ export function assignCopy(tx: WriteTransaction, assignment: Assignment): { grou
   const leaving = tasksElsewhere(tx, group.claims);
   giveVolumes(tx, named);
   replaceTasks(tx, [...new Set([...tasks, ...leaving])], now);
-  rehome(tx, group, to, State.GIVEN_UP, (each) => copies.get(each) ?? {});
+  rehome(tx, group, to, State.GIVEN_UP, (each) => ({ ...copies.get(each), startedIn: 0, earlier: [] }));
   noteChoice(tx, named);
   return { group, warnings };
 }

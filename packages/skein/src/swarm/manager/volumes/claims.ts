@@ -93,6 +93,7 @@ export const asStale = (claim: VolumeClaim, state: State): VolumeClaim => ({
   data: isSettled(claim) ? claim.data : '',
   need: Need.CHOSEN,
   beside: [],
+  earlier: [],
 });
 
 /** @returns the newest copy that the store had not known of, if that outranks this one. */
@@ -147,9 +148,14 @@ function withNewerInherited(before: Claims, claims: readonly VolumeClaim[]): Vol
       isCurrent(each) && each.volume === claim.volume && slotName(each) === slotName(claim);
     if (claims.some(isOlder)) return claim;
     const older = before.ofVolume(claim.volume).find(isOlder);
-    if (!older || newerThan(before, older)?.nodeId !== claim.nodeId) return [];
+    // The older claim may lack an identity, by which `newerThan` finds the copies.
+    const [own] = before
+      .ofSlot(claim.service, claim.slot)
+      .filter(({ volume, state }) => volume === claim.volume && state === State.NEWER)
+      .sort((a, b) => b.generation - a.generation);
+    if (!older || (newerThan(before, older) ?? own)?.nodeId !== claim.nodeId) return [];
     const { nodeId, hostname, data, generation } = claim;
-    return { ...older, nodeId, hostname, data, generation, need: Need.EXISTING, beside: [] };
+    return { ...older, nodeId, hostname, data, generation, need: Need.EXISTING, beside: [], earlier: [] };
   });
 }
 

@@ -208,18 +208,31 @@ function changed(claim: VolumeClaim, fields: Partial<VolumeClaim>): VolumeClaim 
   return isSame ? claim : { ...claim, ...fields };
 }
 
-const settled = (claim: VolumeClaim, { data, generation }: VolumeIdentity): Correction => ({
-  claim: changed(claim, {
-    data,
-    generation,
-    need: Need.EXISTING,
-    ...(claim.userId === unseenUser && { userId: unknownUser }),
-  }),
-});
+/** All claims have to fit into one write of the store. */
+const keptGenerations = 3;
+
+function settled(claim: VolumeClaim, identity: VolumeIdentity): Correction {
+  const earlier = isCurrent(claim) ? (identity.earlier ?? []).slice(-keptGenerations) : [];
+  return {
+    claim: changed(claim, {
+      data: identity.data,
+      generation: identity.generation,
+      need: Need.EXISTING,
+      ...(earlier.join() !== claim.earlier.join() && { earlier }),
+      ...(claim.userId === unseenUser && { userId: unknownUser }),
+    }),
+  };
+}
 
 const isOwner = (claim: VolumeClaim): boolean => isWriter(claim) && claim.service !== '';
-const isRemoved = ({ claim, inventory, hasIdentities }: Facts): boolean =>
-  !hasIdentities || wasRemoved(claim, inventory);
+
+function isRemoved({ claim, inventory, hasIdentities }: Facts): boolean {
+  if (!hasIdentities) return true;
+  // The task's start has given the copy an identity, so its removal has left a trace, even if the claim never learned it.
+  if (claim.data === '' && claim.generation > 0)
+    return (inventory.removals ?? []).some(({ name }) => name === claim.volume);
+  return wasRemoved(claim, inventory);
+}
 
 const isInUse = ({ tx, claim }: Facts): boolean =>
   isCurrent(claim) &&

@@ -5,7 +5,18 @@ import type { NodeVolume } from '../../rpc/index.ts';
 import { checkCopy, type Expected, type Refusal } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { decision } from './cases.ts';
-import { claimsIn, claimsOn, isCurrent, isPath, isWriter, Kind, newerThan, nodeName, State } from './claims.ts';
+import {
+  claimsIn,
+  claimsOn,
+  isCurrent,
+  isPath,
+  isWriter,
+  Kind,
+  newerThan,
+  nodeName,
+  State,
+  slotName,
+} from './claims.ts';
 import { copiesOf, copyIn, type Inventories } from './copies.ts';
 
 interface Knowledge {
@@ -21,10 +32,17 @@ export function disagreementOf(known: Knowledge, volumes: readonly Expected[], n
     const newest = newestOf(known, expected);
     const remedy = remedyFor(remedyFacts(known, expected.volume, nodeId, newest));
     const disk = known.inventories.get(nodeId)?.missingDisks?.[expected.volume];
-    const text = `volume ${expected.volume} on ${nodeName(known.tx, nodeId)} ${refusal.text}: ${remedy}${disk ? `. ${disk}` : ''}`;
+    const text = `volume ${expected.volume} on ${nodeName(known.tx, nodeId)} ${refusal.text}: ${remedy}${fellowsNote(known.tx, expected.volume, nodeId)}${disk ? `. ${disk}` : ''}`;
     return { fault: newest ? 'replaced' : refusal.fault, text };
   }
   return undefined;
+}
+
+/** @returns a sentence for advice to use `volume assign`, if that decides for several writers. */
+export function fellowsNote(tx: ReadTransaction, volume: string, nodeId: string): string {
+  const writers = claimsOn(tx, volume, nodeId).filter((claim) => isCurrent(claim) && isWriter(claim) && claim.service);
+  const slots = [...new Set(writers.map(slotName))].sort();
+  return slots.length > 1 ? `. The choice holds for ${slots.join(' and ')}, which have written to that copy` : '';
 }
 
 function refusalOf(known: Knowledge, expected: Expected, nodeId: string): Refusal | undefined {
@@ -57,10 +75,15 @@ function newestOf({ tx, inventories }: Knowledge, expected: Expected): string | 
       ? (identity.successor ?? { ...identity, nodeId })
       : [],
   );
-  return [...places, newerThan(claimsIn(tx), expected) ?? []]
-    .flat()
-    .filter(({ generation }) => generation > expected.generation)
-    .sort((a, b) => b.generation - a.generation)[0]?.nodeId;
+  return (
+    [...places, newerThan(claimsIn(tx), expected) ?? []]
+      .flat()
+      .filter(({ generation }) => generation > expected.generation)
+      // A host that has joined again has another ID than the one that the older copy names.
+      .sort(
+        (a, b) => b.generation - a.generation || Number(inventories.has(b.nodeId)) - Number(inventories.has(a.nodeId)),
+      )[0]?.nodeId
+  );
 }
 
 interface RemedyFacts {

@@ -2,8 +2,8 @@
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { askUser, decision } from './cases.ts';
 import { claimsIn, claimsOn, isCurrent, isLegal, isUnderWay, Kind, movesIn, nodeName, State } from './claims.ts';
-import { type Datum, dataOf, policyOf, type SlotSpec } from './data.ts';
-import { disagreementOf } from './disagreement.ts';
+import { type Datum, dataOf, type SlotSpec } from './data.ts';
+import { disagreementOf, fellowsNote } from './disagreement.ts';
 import type { Situation } from './expected.ts';
 import { hostsOf } from './guests.ts';
 import { ownHome } from './homes.ts';
@@ -46,10 +46,12 @@ const doubtsOf = decision<Facts, Doubt[]>(
         .find((claim) => claim.state === State.NEWER && isSlot(claim, slot));
       const name = nodeName(tx, home);
       const reason = `volume ${volume} on ${name} is not the newest copy: ${newer?.hostname} has a newer one: compare them in "skein volume ls --cluster", and choose with "skein volume assign --from ${name} ${volume} NODE"`;
-      return newer && newer.nodeId !== home && [{ reason, isDisagreement: true }];
+      return (
+        newer && newer.nodeId !== home && [{ reason: reason + fellowsNote(tx, volume, home), isDisagreement: true }]
+      );
     },
-    'a node has not answered since the restore': ({ tx, slot, kind, volume }) => {
-      const reason = kind === Kind.LOCAL && policyOf(tx, slot.service) !== 'follow' && rollCallObstacle(tx, volume);
+    'a node has not answered since the restore': ({ tx, kind, volume }) => {
+      const reason = kind === Kind.LOCAL && rollCallObstacle(tx, volume);
       return reason ? [{ reason }] : false;
     },
     // The copy is on neither node meanwhile.

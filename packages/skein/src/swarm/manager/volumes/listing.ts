@@ -22,6 +22,7 @@ import {
   unseenUser,
 } from './claims.ts';
 import { copyIn, type Inventories } from './copies.ts';
+import { hasReachableSuccessor } from './stale.ts';
 
 export function listCopies(tx: ReadTransaction, inventories: Inventories): ClusterVolume[] {
   const isUnseen = (claim: VolumeClaim): boolean => {
@@ -33,20 +34,29 @@ export function listCopies(tx: ReadTransaction, inventories: Inventories): Clust
   const unseen = claimsIn(tx)
     .all.filter(isUnseen)
     .map(({ nodeId, volume }) => {
-      const each = row(tx, nodeId, volume);
+      const each = row(tx, inventories, nodeId, volume);
       return [`${nodeId} ${volume}`, inventories.has(nodeId) ? { ...each, State: 'missing' as const } : each] as const;
     });
   return [
-    ...[...inventories].flatMap(([nodeId, { volumes }]) => volumes.map((copy) => row(tx, nodeId, copy.name, copy))),
+    ...[...inventories].flatMap(([nodeId, { volumes }]) =>
+      volumes.map((copy) => row(tx, inventories, nodeId, copy.name, copy)),
+    ),
     ...new Map(unseen).values(),
   ];
 }
 
-function row(tx: ReadTransaction, nodeId: string, name: string, copy?: NodeVolume): ClusterVolume {
+function row(
+  tx: ReadTransaction,
+  inventories: Inventories,
+  nodeId: string,
+  name: string,
+  copy?: NodeVolume,
+): ClusterVolume {
   const claims = claimsOn(tx, name, nodeId);
   const slots = claims.filter((claim) => isCurrent(claim) && tx.findByName('service', claim.service)).map(slotName);
   const running = (copy?.users ?? []).map(({ name: container, task }) => container.replace(task && `.${task}`, ''));
-  const state = stateOf(tx, nodeId, name, claims, copy);
+  const stored = stateOf(tx, nodeId, name, claims, copy);
+  const state = stored === 'stale' && !hasReachableSuccessor(tx, inventories, name, nodeId) ? 'left' : stored;
   return {
     Name: name,
     NodeID: nodeId,

@@ -1,13 +1,16 @@
 /** Tells which copies only a deliberate command may remove. */
+import { originalName } from '../../../base/containers/volume-identity.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { claimsIn, hasSuccessor, isCurrent, moveOf } from './claims.ts';
+import { claimsIn, moveOf, unknownUser, unseenUser } from './claims.ts';
 import { mountsOf, serviceName, userOf } from './data.ts';
+import { rollCallObstacle, unheardNodes } from './roll-call.ts';
 
 /**
  * It goes by the name, and not by the node: a restored store may not know where the valid copy is.
- * @param slot the volume's label `skein.slot`. @returns the service that needs a copy that nothing has replaced, if any.
+ * @param slot the volume's label `skein.slot`. @returns the service that needs the volume, if any.
  */
-export function serviceNeeding(tx: ReadTransaction, volume: string, slot = ''): string | undefined {
+export function serviceNeeding(tx: ReadTransaction, name: string, slot = ''): string | undefined {
+  const volume = originalName(name);
   const claimed = claimsIn(tx)
     .ofVolume(volume)
     .flatMap((claim) => userOf(tx, claim)?.service ?? []);
@@ -16,22 +19,18 @@ export function serviceNeeding(tx: ReadTransaction, volume: string, slot = ''): 
     .filter(
       ({ id, spec, previousSpec }) =>
         slot.startsWith(`${id}.`) ||
-        [spec, previousSpec].some((each) => mountsOf(each?.task).some(({ source }) => source === volume)),
+        [spec, previousSpec].some((each) => mountsOf(each?.task).some(({ source }) => [name, volume].includes(source))),
     );
   const [service] = [...claimed, ...mounting];
   return service && serviceName(service);
 }
 
-/** @param replacedIn the generation of its successor, if a move or a user has replaced the copy. */
-export function isPrunable(
-  tx: ReadTransaction,
-  nodeId: string,
-  { volume, slot, replacedIn }: { volume: string; slot: string; replacedIn?: number | undefined },
-): boolean {
-  if (moveOf(tx, volume, nodeId)) return false;
-  const isClaimed = claimsIn(tx)
+/** A prune names no volume. So it also keeps stale copies, and those of services that a restored store has forgotten. */
+export function isPrunable(tx: ReadTransaction, nodeId: string, name: string, slot = ''): boolean {
+  const volume = originalName(name);
+  const isForgotten = claimsIn(tx)
     .ofVolume(volume)
-    .some((claim) => claim.nodeId === nodeId && isCurrent(claim));
-  const isReplaced = replacedIn !== undefined && !isClaimed && hasSuccessor(claimsIn(tx), volume, replacedIn);
-  return isReplaced || serviceNeeding(tx, volume, slot) === undefined;
+    .some(({ service, userId }) => service !== '' && ['', unknownUser, unseenUser].includes(userId));
+  if (isForgotten || moveOf(tx, volume, nodeId) || rollCallObstacle(tx, volume)) return false;
+  return !unheardNodes(tx, volume).includes(nodeId) && serviceNeeding(tx, name, slot) === undefined;
 }

@@ -2,14 +2,31 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isOnNode, stateOf } from '../tasks.ts';
-import { claimsIn, movesIn, newerThan, Phase, State, writeMove } from './claims.ts';
+import {
+  changeClaims,
+  claimsIn,
+  movesIn,
+  newerThan,
+  Phase,
+  State,
+  unknownUser,
+  unseenUser,
+  writeMove,
+} from './claims.ts';
 import { hasData } from './data.ts';
 import { replaceTasks } from './groups.ts';
-import { beginRollCall } from './roll-call.ts';
+import { awaitsForgottenNodes, beginRollCall, endWaitForForgottenNodes } from './roll-call.ts';
+
+/** A node without a manager calls again after eight seconds at most. */
+const forgottenNodesMs = 12_000;
 
 /** Takes back the starts and the moves that a backup had begun, and begins the roll call. Call it before the leader starts. */
 export function recallAfterRestore(tx: WriteTransaction, now: number): void {
   beginRollCall(tx);
+  // The user may have created a removed service again since the backup, so no prune may take its volumes.
+  changeClaims(tx, (claim) =>
+    claim.userId === unseenUser || tx.findByName('service', claim.service) ? claim : { ...claim, userId: unknownUser },
+  );
   const starting = tx.list('task').filter((task) => isOnNode(task) && stateOf(task) < TaskState.RUNNING);
   replaceTasks(
     tx,
@@ -18,6 +35,31 @@ export function recallAfterRestore(tx: WriteTransaction, now: number): void {
   );
   for (const move of movesIn(tx).filter(({ phase }) => phase < Phase.INSTALL))
     writeMove(tx, { ...move, phase: Phase.FAILED, error: 'the swarm was restored: start the move again' });
+}
+
+/** The loop that ends the wait for the calls of forgotten nodes. Each leader waits anew. */
+export class ForgottenNodesWait implements LoopTask {
+  readonly name = 'wait for forgotten nodes';
+  readonly #context: LoopContext;
+  readonly #endsAt: number;
+
+  constructor(context: LoopContext) {
+    this.#context = context;
+    this.#endsAt = context.clock.elapsed() + forgottenNodesMs;
+  }
+
+  notice(): boolean {
+    return false;
+  }
+
+  run(): number | undefined {
+    const { store, clock } = this.#context;
+    if (!store.view(awaitsForgottenNodes)) return undefined;
+    const leftMs = this.#endsAt - clock.elapsed();
+    if (leftMs > 0) return clock.date() + leftMs;
+    store.update(endWaitForForgottenNodes);
+    return undefined;
+  }
 }
 
 /**

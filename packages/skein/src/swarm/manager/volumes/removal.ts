@@ -1,4 +1,5 @@
-/** `volume rm --node`: what may go. */
+/** Decides which copies `volume rm` may remove, with `--node` or on the copy's own node. */
+import { originalName } from '../../../base/containers/volume-identity.ts';
 import type { ClusterVolume } from '../../../base/engine-api/index.ts';
 import { SkeinError } from '../../../base/index.ts';
 import type { NodeVolume } from '../../rpc/index.ts';
@@ -31,16 +32,27 @@ interface Facts extends Request {
 
 /** @returns whether the node has to remove something, or only the claims go. @throws SkeinError if nothing may go. */
 export function checkRemoval(tx: ReadTransaction, request: Request): 'disk' | 'claims' {
-  const { volume, nodeId, inventories } = request;
-  const row = listCopies(tx, inventories).find(({ Name, NodeID }) => Name === volume && NodeID === nodeId);
-  const verdict = verdictOn({ ...request, tx, copy: copyIn(inventories.get(nodeId), volume), state: row?.State });
+  const verdict = verdictOn({ ...request, tx, ...stateIn(tx, request) });
   if (verdict instanceof SkeinError) throw verdict;
   return verdict;
 }
 
-function mayHaveData({ copy, state }: Facts): boolean {
-  if (state === undefined || state === 'stale' || (copy && copy.kind !== 'local')) return false;
-  return state !== 'untracked' || (copy?.identity !== undefined && !copy.isEmpty);
+type Place = Pick<Request, 'volume' | 'nodeId' | 'inventories'>;
+
+function stateIn(tx: ReadTransaction, { volume, nodeId, inventories }: Place): Pick<Facts, 'copy' | 'state'> {
+  const row = listCopies(tx, inventories).find(({ Name, NodeID }) => Name === volume && NodeID === nodeId);
+  return { copy: copyIn(inventories.get(nodeId), volume), state: row?.State };
+}
+
+/** @param inventories of the copy's node, and of all with a claim on the volume. @returns the service that may need the copy. */
+export function serviceNeedingCopy(tx: ReadTransaction, place: Place): string | undefined {
+  const { copy, state } = stateIn(tx, place);
+  if (state === undefined || state === 'stale') return undefined;
+  // The files of a volume with driver options stay where they are.
+  if (copy && copy.kind !== 'local' && !copy.plugin) return undefined;
+  const wasUsed = copy?.identity !== undefined || originalName(place.volume) !== place.volume;
+  if (state === 'untracked' && (!wasUsed || copy?.isEmpty)) return undefined;
+  return serviceNeeding(tx, place.volume, copy?.slot);
 }
 
 const conflict = (text: string): SkeinError => new SkeinError('Conflict', text);
@@ -55,8 +67,8 @@ const verdictOn = decision<Facts, 'disk' | 'claims' | SkeinError>(
       return task && conflict(`${nameOfSlot(task).Name} uses volume ${volume} on ${node}: stop it first`);
     },
     'a service may need its data': (facts) => {
-      const { tx, volume, node, copy, force } = facts;
-      const service = !force && mayHaveData(facts) ? serviceNeeding(tx, volume, copy?.slot) : undefined;
+      const { tx, volume, node, force } = facts;
+      const service = force ? undefined : serviceNeedingCopy(tx, facts);
       const text = `volume ${volume} on ${node} is not stale, and service ${service} may need its data: see "skein volume ls --cluster". To give the data up, add --force`;
       return service !== undefined && conflict(text);
     },

@@ -106,6 +106,7 @@ test('a forgotten slot that takes the copy of another service keeps track of its
   swarm.setHost('n2', 'off');
   swarm.nodes.get('n3').volumes.set('data', { writes: [0], identity: { data: 'a', generation: 1, owner: 'gone.1' } });
   await swarm.forgetClaims();
+  swarm.control.removeNode('n2', false);
   await swarm.deploy(withVolumes('db', ['data'], { policy: 'follow' }));
   assert.deepEqual([swarm.ps(), await swarm.ls()], ['n3 RUNNING', ['data n1 left', 'data n2 left', 'data n3 current']]);
 });

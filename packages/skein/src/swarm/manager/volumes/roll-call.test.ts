@@ -22,7 +22,7 @@ async function forgottenCopy(policy: string, takeAway: (swarm: Swarm) => void): 
   return swarm;
 }
 
-for (const policy of ['wait', 'share']) {
+for (const policy of ['wait', 'share', 'follow']) {
   test(`${policy}: a task waits for a node that is off, also under a new leader, and then finds its newer copy`, async () => {
     await using swarm = await forgottenCopy(policy, (each) => each.setHost('n2', 'off'));
     await swarm.restartLoops();
@@ -52,6 +52,42 @@ for (const policy of ['wait', 'share']) {
     assert.match(swarm.ps(), /^PENDING .* host-n2 has a newer one/);
   });
 }
+
+/** The database has got a new volume on n3, which joined after the backup. The disk of n1 does not know that. */
+async function forgottenNode(): Promise<Swarm> {
+  const swarm = await Swarm.with();
+  swarm.awaitsForgottenNodes = true;
+  swarm.setHost('n3', 'off');
+  swarm.removeNode('n3');
+  const restore = swarm.backUp();
+  swarm.join('n3');
+  swarm.setHost('n3', 'up');
+  swarm.setHost('n1', 'off');
+  await swarm.assign('n3', true);
+  swarm.setHost('n3', 'off');
+  await restore();
+  for (const id of ['n1', 'n3']) swarm.setHost(id, 'up');
+  await swarm.pass(100);
+  assert.match(swarm.ps(), /^PENDING .* a node that joined after the backup of the managers \(host-n3\)/);
+  return swarm;
+}
+
+test('a task waits for a node that joined after the backup, and finds its copy when it has joined again', async () => {
+  await using swarm = await forgottenNode();
+  swarm.join('n3');
+  await swarm.pass(restartTicks);
+  assert.match(swarm.ps(), /^PENDING .* host-n3 has a newer one/);
+});
+
+test('removing a node that joined after the backup ends the wait', async () => {
+  await using swarm = await forgottenNode();
+  swarm.setHost('n3', 'off');
+  assert.deepEqual(['host-n2', 'host-n3'].map(swarm.control.removeForgottenNode), [false, true]);
+  assert.ok(swarm.control.cluster().blacklistedCertificates.n3);
+  swarm.ledger.giveUp('data');
+  await swarm.pass(restartTicks);
+  assert.equal(swarm.ps(), 'n1 RUNNING');
+});
 
 test('removing the node ends the wait', async () => {
   await using swarm = await forgottenCopy('wait', (each) => each.setHost('n2', 'off'));

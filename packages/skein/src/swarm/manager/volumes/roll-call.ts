@@ -1,18 +1,32 @@
 /**
  * A restored store does not know the copies that are newer than its backup. So after a restore, each node is *unheard* until
  * it has listed its volumes or was removed. Meanwhile, only the user can declare a copy valid.
+ *
+ * A node that joined after the backup is *forgotten*. It still calls, and is refused. It counts as unheard from then on,
+ * until its host has joined again or the user has removed it.
  */
 import { hasFeature } from '../../../base/index.ts';
-import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Cluster, Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isPath, nodeName } from './claims.ts';
 
+/** One entry stops the tasks, and the other nodes call again. */
+const maximumForgotten = 100;
+
+const forgottenIn = (tx: ReadTransaction): [id: string, hostname: string][] =>
+  Object.entries(tx.list('cluster')[0]?.forgottenNodes ?? {});
+
+/** A host that joins again gets another ID. */
+const isHostOf = (node: Node | undefined, hostname: string): boolean => node?.description?.hostname === hostname;
+
 /** @returns the entries of `Cluster.unheard` that still count. Nodes of dockerd and of 0.3.0 have no identities to tell. */
-const entriesIn = (tx: ReadTransaction): string[] =>
-  (tx.list('cluster')[0]?.unheard ?? []).filter((entry) =>
+function entriesIn(tx: ReadTransaction): string[] {
+  const rejoined = forgottenIn(tx).flatMap(([, name]) => tx.list('node').filter((node) => isHostOf(node, name)));
+  return [...new Set([...(tx.list('cluster')[0]?.unheard ?? []), ...rejoined.map(({ id }) => id)])].filter((entry) =>
     hasFeature(tx.get('node', nodeOf(entry)) ?? {}, 'volume-identity'),
   );
+}
 const nodeOf = (entry: string): string => entry.replace(/\/.*/, '');
 const covers = (entry: string, volume: string): boolean => !entry.includes('/') || entry.endsWith(`/${volume}`);
 
@@ -20,12 +34,37 @@ const covers = (entry: string, volume: string): boolean => !entry.includes('/') 
 export const unheardNodes = (tx: ReadTransaction, volume?: string): string[] =>
   entriesIn(tx).flatMap((entry) => (volume === undefined || covers(entry, volume) ? nodeOf(entry) : []));
 
-function write(tx: WriteTransaction, fields: Partial<Pick<Cluster, 'unheard' | 'chosenVolumes'>>): void {
+type RollCall = Pick<Cluster, 'unheard' | 'chosenVolumes' | 'forgottenNodes' | 'awaitsForgottenNodes'>;
+
+function write(tx: WriteTransaction, fields: Partial<RollCall>): void {
   for (const cluster of tx.list('cluster')) tx.update('cluster', { ...cluster, ...fields });
 }
 
 export function beginRollCall(tx: WriteTransaction): void {
-  write(tx, { unheard: tx.list('node').map(({ id }) => id), chosenVolumes: [] });
+  write(tx, { unheard: tx.list('node').map(({ id }) => id), chosenVolumes: [], awaitsForgottenNodes: true });
+}
+
+export const awaitsForgottenNodes = (tx: ReadTransaction): boolean =>
+  tx.list('cluster')[0]?.awaitsForgottenNodes ?? false;
+export const endWaitForForgottenNodes = (tx: WriteTransaction): void => write(tx, { awaitsForgottenNodes: false });
+
+/** A node that the store lacks has called with a certificate of this swarm. */
+export function noteForgottenNode(tx: WriteTransaction, id: string, description: Node['description']): void {
+  const [cluster] = tx.list('cluster');
+  if (!cluster || Object.hasOwn(cluster.blacklistedCertificates, id) || Object.hasOwn(cluster.forgottenNodes, id))
+    return;
+  if (!description || !hasFeature({ description }, 'volume-identity') || forgottenIn(tx).length >= maximumForgotten)
+    return;
+  write(tx, { forgottenNodes: { ...cluster.forgottenNodes, [id]: description.hostname || id } });
+}
+
+/** @param reference an ID or a host name. @returns the IDs of the forgotten nodes that no task waits for any more. */
+export function dropForgottenNodes(tx: WriteTransaction, reference: string | undefined): string[] {
+  const { dropped = [], kept = [] } = Object.groupBy(forgottenIn(tx), (entry) =>
+    entry.some((each) => each === reference) ? 'dropped' : 'kept',
+  );
+  if (dropped.length > 0) write(tx, { forgottenNodes: Object.fromEntries(kept) });
+  return dropped.map(([id]) => id);
 }
 
 /** The node stays unheard for each volume whose disk is not mounted. */
@@ -38,17 +77,28 @@ export function noteAnswer(tx: WriteTransaction, nodeId: string, { missingDisks 
       : entry,
   );
   if (unheard.join() !== before.join()) write(tx, { unheard });
+  dropForgottenNodes(tx, tx.get('node', nodeId)?.description?.hostname);
 }
 
 export function noteChoice(tx: WriteTransaction, volumes: readonly string[]): void {
   const chosen = tx.list('cluster')[0]?.chosenVolumes ?? [];
-  if (unheardNodes(tx).length > 0) write(tx, { chosenVolumes: [...new Set([...chosen, ...volumes])] });
+  const isOn = unheardNodes(tx).length + forgottenIn(tx).length > 0 || awaitsForgottenNodes(tx);
+  if (isOn) write(tx, { chosenVolumes: [...new Set([...chosen, ...volumes])] });
 }
 
 /** @returns why no copy of the volume can be trusted yet, or undefined. */
 export function rollCallObstacle(tx: ReadTransaction, volume: string): string | undefined {
+  if (tx.list('cluster')[0]?.chosenVolumes.includes(volume)) return undefined;
+  const doubt = `volume ${volume} may have a newer copy on a node`;
+  const otherwise = `To go on without it: "skein volume assign ${volume} NODE"`;
   const [first, ...others] = unheardNodes(tx, volume).map((id) => nodeName(tx, id));
-  if (first === undefined || tx.list('cluster')[0]?.chosenVolumes.includes(volume)) return undefined;
   const more = others.length > 0 ? ` and ${others.length} more` : '';
-  return `volume ${volume} may have a newer copy on a node or disk that has been away since the restore or recovery of the managers (${first}${more}): start that node with its disks, or run "skein node rm" if it is lost for good. To go on without it: "skein volume assign ${volume} NODE"`;
+  if (first !== undefined)
+    return `${doubt} or disk that has been away since the restore or recovery of the managers (${first}${more}): start that node with its disks, or run "skein node rm" if it is lost for good. ${otherwise}`;
+  const [[, forgotten] = []] = forgottenIn(tx);
+  if (forgotten !== undefined)
+    return `${doubt} that joined after the backup of the managers (${forgotten}): make it leave and join again, or run "skein node rm ${forgotten}" to give its data up. ${otherwise}`;
+  return awaitsForgottenNodes(tx)
+    ? `${doubt} that joined after the backup: waiting a moment for such nodes to call`
+    : undefined;
 }

@@ -20,6 +20,7 @@ import {
   unknownUser,
   unseenUser,
 } from './claims.ts';
+import { unheardNodes } from './roll-call.ts';
 
 interface Stray {
   readonly identity: VolumeIdentity;
@@ -64,18 +65,50 @@ export function strayClaims(
         (claim) => claim.generation > 0 && claim.nodeId !== nodeId && slotName(claim) === identity.owner,
       ),
     ],
-    forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : ownerOf(identity, label),
+    forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : slotOf(identity.owner, label),
   });
+  // At other times, a slot has no claim because the user has removed its copy.
+  const mayBeForgotten = !isClaimed || unheardNodes(tx, volume).includes(nodeId);
+  const ofWriters = writersClaims(tx, nodeId, volume, identity, findings).filter(
+    ({ state }) => mayBeForgotten || state === State.NEWER,
+  );
+  // A copy that is newer for one slot must not be marked as replaced.
+  const isNewer = ofWriters.some(({ state }) => state === State.NEWER);
   // At the limit, a new claim would push out another one, which the next answer brings back.
   const hasRoom = uncorrected.all.length < maximumClaims;
-  return findings
+  return [...findings.filter(({ state }) => !isNewer || state !== State.LEFT), ...ofWriters]
     .filter(({ state }) => hasRoom || state === State.NEWER)
     .map((finding) => ({ ...newClaim(tx, { volume, nodeId, data, generation }), ...finding }));
 }
 
+/** Other slots than the owner may have joined the copy since the backup. @returns the claims that `findings` lack. */
+function writersClaims(
+  tx: ReadTransaction,
+  nodeId: string,
+  volume: string,
+  { writers = {}, successor }: VolumeIdentity,
+  findings: readonly Finding[],
+): Finding[] {
+  if (successor) return [];
+  return Object.entries(writers).flatMap(([name, startedIn]): Finding | [] => {
+    const slot = slotOf(name);
+    const isFound = findings.some(
+      (each) => each.state !== State.LEFT && each.service === slot?.service && each.slot === slot?.slot,
+    );
+    if (!slot || isFound) return [];
+    const claims = claimsIn(tx)
+      .ofSlot(slot.service, slot.slot)
+      .filter((claim) => claim.volume === volume);
+    const current = claims.find(isCurrent);
+    if (claims.some((claim) => claim.nodeId === nodeId)) return [];
+    if (!current) return { ...slot, userId: unknownUser, startedIn };
+    return (current.startedIn || current.generation) < startedIn ? { ...slot, state: State.NEWER } : [];
+  });
+}
+
 /** @param label `SERVICE_ID.SLOT` on a volume that stands for an anonymous one. */
-function ownerOf({ owner = '' }: VolumeIdentity, label = ''): Stray['forgotten'] {
-  const [, service, slot] = /^(.+)\.(\d+)$/.exec(owner) ?? [];
+function slotOf(name = '', label = ''): Stray['forgotten'] {
+  const [, service, slot] = /^(.+)\.(\d+)$/.exec(name) ?? [];
   return service && slot ? { service, slot: BigInt(slot), serviceId: label.replace(/\.\d+$/, '') } : undefined;
 }
 
@@ -99,6 +132,13 @@ const findingsOf = decision<Stray, Finding[]>(
       const newer = stopped.map(({ service, slot }) => ({ state: State.NEWER, service, slot }));
       return newer.length > 0 && [...newer, ...(ownersClaim(stray) ?? [])];
     },
+    // Its disk has gone back to a snapshot.
+    'its files were moved to a copy in use': ({ related, isClaimed, identity }) =>
+      !isClaimed &&
+      !identity.successor &&
+      related.some(({ data, earlier }) => data === identity.data && earlier.includes(identity.generation)) && [
+        { state: State.MOVED, need: Need.CHOSEN },
+      ],
     // It does not name its successor yet. The claim leads to that mark.
     'a slot has left it for a newer copy': ({ related: [first], isClaimed, identity }) =>
       first &&

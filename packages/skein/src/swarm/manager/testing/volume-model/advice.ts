@@ -5,6 +5,7 @@ import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 export interface Hands {
   /** Starts the node, mounts its disk, and lets it run the task. @returns false if nothing was wrong, or it is gone. */
   repair(nodeId: string, task: Task): boolean;
+  join(nodeId: string): void;
   /** Only with `Empty` does the user mean to give up data. */
   assign(request: { Volume: string; From: string; Node: string; Empty: boolean }, task: Task): void;
   move(volume: string, nodeId: string): void;
@@ -21,6 +22,7 @@ const choose: Follow = (hands, task, { volume: Volume = '', from: From = '' }) =
 };
 
 const remedies: readonly (readonly [RegExp, Follow])[] = [
+  [/ of the managers \(host-(?<node>\w+)\): make it leave and join/, (hands, _, { node = '' }) => hands.join(node)],
   [/ of the managers \(host-(?<node>\w+).*: start that node/, (hands, task, { node = '' }) => hands.repair(node, task)],
   [
     /: use it with "skein volume assign --from (?<from>\S+) (?<volume>\S+) (?<node>\S+)"/,

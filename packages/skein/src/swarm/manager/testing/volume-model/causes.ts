@@ -5,9 +5,8 @@
 import { isRetired } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
-import { isOnNode, newVolume, satisfiesPlacement } from '../../tasks.ts';
+import { newVolume, satisfiesPlacement } from '../../tasks.ts';
 import { moveOf } from '../../volumes/claims.ts';
-import { unheardNodes } from '../../volumes/roll-call.ts';
 import type { TestCluster } from '../cluster.ts';
 import type { FakeNodes, FakeVolume } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
@@ -17,6 +16,8 @@ export interface World extends Pick<TestCluster, 'store' | 'failures' | 'clock'>
   readonly nodes: FakeNodes;
   readonly tally: Tally;
   isUp(nodeId: string): boolean;
+  /** @returns whether the node is a member, or has called the managers since their restore. */
+  isKnown(nodeId: string): boolean;
   note(text: string): void;
 }
 
@@ -41,8 +42,6 @@ interface Placement {
   readonly writes: number;
   /** Each volume had its data on a node that could run the task. */
   readonly couldStay: boolean;
-  /** Another slot had a task on these nodes. */
-  readonly taken: readonly string[];
   /** The last write of its slot to each volume. */
   readonly owed: readonly Write[];
 }
@@ -58,18 +57,17 @@ export class Causes {
   readonly #all: readonly Write[];
   readonly #owed: (task: Task) => Write[];
   readonly #placements = new Map<string, Placement>();
-  /** Tasks that have told the user of their new volume, their slots with their nodes, and the nodes of the writers. */
+  /** Tasks that have told the user of their new volume, and the nodes of the writers. */
   readonly #remarked = new Set<string>();
-  readonly #remarkedSlots = new Set<string>();
   readonly #newHomes = new Set<string>();
   /** The tasks that were placed before the last restore. */
   #forgotten = new Set<string>();
   /** The copies whose nodes have listed them since the last restore. */
   readonly #heard = new Set<FakeVolume | undefined>();
-  /** The writes that were not heard of when a task was placed, and why the scheduler had not waited for them. */
-  readonly #missed = new Map<Write, Excuse>();
-  /** The copies that the user has decided about on the advice of a slot, and that slot. */
-  readonly #decidedFor = new Map<FakeVolume, string>();
+  /** The writes of which no manager could have heard when a task was placed. */
+  readonly #missed = new Set<Write>();
+  /** By slot: the number of the last write before the user decided for it, on another slot's advice that named it. */
+  readonly #takenAlong = new Map<string, number>();
   /** By node: when it last came up. */
   readonly #returnedAt = new Map<string, number>();
 
@@ -97,8 +95,9 @@ export class Causes {
     return this.#forgotten.size > 0;
   }
 
-  decided(copy: FakeVolume, adviser: Task): void {
-    this.#decidedFor.set(copy, slotOf(adviser));
+  decided(adviser: Task): void {
+    const named = /The choice holds for (.*), which/.exec(adviser.status?.err ?? '')?.[1]?.split(' and ') ?? [];
+    for (const slot of named) if (slot !== slotOf(adviser)) this.#takenAlong.set(slot, this.#all.length);
   }
 
   returned(nodeId: string): void {
@@ -111,21 +110,12 @@ export class Causes {
     const isElsewhere = !writes(task) && last.task.nodeId !== task.nodeId;
     if (isElsewhere && (last.number > placement.writes || this.#newHomes.has(task.nodeId))) return 'overtaken';
     if (policy === 'follow' && this.#isFailover(task)) return 'failover';
-    const isTaken = this.#holders(last).some(
-      ([id, copy]) => placement.taken.includes(id) || this.#isOthers(copy, last),
-    );
-    // An update may replace the task that has said so before it starts.
-    if (isTaken && this.#remarkedSlots.has(homeOf(task))) return 'takenOver';
-    const namesOthers = this.#holders(last).every(([, copy]) => (copy?.identity?.owner ?? last.slot) !== last.slot);
-    if (this.#forgotten.has(keyOf(last.task)) && namesOthers) return 'severalWriters';
-    const wasFellow = [...this.#decidedFor].some(
-      ([copy, slot]) => slot !== last.slot && copy.writes.some((each) => this.#all[each - 1]?.slot === last.slot),
-    );
-    if (writes(task) && wasFellow) return 'takenAlong';
+    // Its container writes until it has stopped.
+    const wasRunning = this.#all.slice(0, this.#takenAlong.get(last.slot) ?? 0).some((each) => each.task === last.task);
+    if (wasRunning) return 'takenAlong';
     // A container without a daemon goes on writing after the placement.
     const earlier = placement.owed.find(({ task: writer, copy }) => writer === last.task && copy === last.copy);
-    const missed = this.#missed.get(last) ?? (earlier && this.#missed.get(earlier));
-    return missed === 'followsAtOnce' && policy !== 'follow' ? undefined : missed;
+    return this.#missed.has(last) || (earlier && this.#missed.has(earlier)) ? 'outOfReach' : undefined;
   }
 
   /** An update may replace the task that has failed over before it starts. Its successor goes to the same node. */
@@ -142,20 +132,16 @@ export class Causes {
     if (before?.nodeId === '') this.#placements.set(keyOf(task), this.#place(task));
     if (!task.status?.err.startsWith(newVolume)) return;
     this.#remarked.add(keyOf(task));
-    this.#remarkedSlots.add(homeOf(task));
     if (writes(task)) this.#newHomes.add(task.nodeId);
   }
 
   #place(task: Task): Placement {
-    const { store } = this.#world;
     const owed = this.#owed(task);
     for (const last of owed.filter((each) => this.#forgotten.has(keyOf(each.task)))) {
       const holders = this.#holders(last).filter(([, copy]) => !isRetired(copy?.identity));
       if (holders.some(([, copy]) => copy?.identity && this.#heard.has(copy))) continue;
-      const isAwaited = holders.some(([id]) => store.view((tx) => unheardNodes(tx, last.volume)).includes(id));
-      this.#missed.set(last, isAwaited ? 'followsAtOnce' : 'outOfReach');
+      if (!holders.some(([id, copy]) => this.#canTell(id, last.volume, copy))) this.#missed.add(last);
     }
-    const others = store.view((tx) => tx.list('task')).filter((each) => isOnNode(each) && writes(each));
     return {
       home: homeOf(task),
       writes: this.#all.length,
@@ -163,8 +149,14 @@ export class Causes {
       couldStay: volumesOf(task).every((name) =>
         owed.some((last) => last.volume === name && this.#isAtHand(last, task)),
       ),
-      taken: others.flatMap((each) => (writes(task) && slotOf(each) !== slotOf(task) ? each.nodeId : [])),
     };
+  }
+
+  /** @returns whether the managers can learn of a copy by waiting for its node, or for its disk. */
+  #canTell(nodeId: string, volume: string, copy: FakeVolume | undefined): boolean {
+    const node = this.#world.nodes.get(nodeId);
+    const isThere = copy?.identity !== undefined && (node.volumes.get(volume) === copy || node.missing.has(volume));
+    return isThere && this.#world.isKnown(nodeId);
   }
 
   #placementOf(task: Task): Placement {
@@ -193,10 +185,5 @@ export class Causes {
       const isOpen = node?.spec?.availability === NodeSpec_Availability.ACTIVE && satisfiesPlacement(node, spec);
       return world.isUp(id) && upMs > answerMs && isValid && isOpen && !move;
     });
-  }
-
-  /** @returns whether another slot has written to the copy after this write. */
-  #isOthers(copy: FakeVolume | undefined, { number, slot }: Write): boolean {
-    return copy?.writes.some((each) => each > number && this.#all[each - 1]?.slot !== slot) ?? false;
   }
 }

@@ -1,6 +1,6 @@
 /** For tests: plays what users and their machines do to a database, at random. */
 import { create } from '@bufbuild/protobuf';
-import { isRetired, lastGeneration } from '../../../../base/containers/volume-identity.ts';
+import { isRetired, originalName } from '../../../../base/containers/volume-identity.ts';
 import type { Service, Task, VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
 import {
   NodeSpec_Availability,
@@ -15,10 +15,10 @@ import {
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isWanted, stateOf } from '../../tasks.ts';
-import { claimsIn, isLegal, isUnderWay, movesIn, Phase } from '../../volumes/claims.ts';
+import { claimsIn, isCurrent, isLegal, isUnderWay, movesIn, Phase, State } from '../../volumes/claims.ts';
 import { isPrunable } from '../../volumes/needs.ts';
 import { setImage } from '../cluster.ts';
-import { emptyDisk, type FakeDisk } from '../volume-nodes.ts';
+import { emptyDisk, type FakeDisk, type FakeVolume } from '../volume-nodes.ts';
 import { constrain, taskOf, withVolumes } from '../volume-specs.ts';
 import { followAdvice, type Hands } from './advice.ts';
 import { slotOf, writes } from './causes.ts';
@@ -30,6 +30,14 @@ const steps = 16;
 const settleTicks = 30;
 /** Each volume of each slot may need a command of its own. */
 const adviceRounds = 8;
+/** A history favours the actions of one theme, because a fault often needs four or five of them in a row. */
+const themes: readonly (readonly string[])[] = [
+  [],
+  ['restore', 'deploy', 'drain', 'activate', 'scale', 'assign', 'remove the service'],
+  ['restore', 'back up', 'power off', 'boot', 'assign', 'remove or join the node'],
+  ['move', 'boot', 'power off', 'rm --node', 'rm what is stale', 'prune', 'snapshot the disk'],
+];
+const themeWeight = 10;
 
 export class History {
   readonly #world: World;
@@ -40,6 +48,8 @@ export class History {
   #decisions: readonly (() => void)[] = [];
   /** By node: the disk that it has booted without. */
   readonly #unmounted = new Map<string, FakeDisk>();
+  /** By node: its disk, and an earlier state of that. */
+  readonly #snapshots = new Map<string, readonly [FakeDisk, FakeDisk]>();
 
   static async play(draw: World['draw'], tally: Tally): Promise<void> {
     await using world = new World(draw, tally);
@@ -88,19 +98,24 @@ export class History {
     const world = this.#world;
     await world.restartLoops();
     world.note(`${this.#policy}, ${this.#volumes}`);
+    if (world.draw(3) === 0) this.#toggleNode('n3');
     if (world.draw(4) === 0) this.#backUp();
     this.#deploy('db');
+    if (world.draw(5) === 0) this.#deploy('other');
     await world.pass(5);
     this.#backUp();
+    for (const id of nodeIds) this.#snapshot(id);
+    if (world.draw(2) === 0 && !this.#hasNode('n3')) this.#toggleNode('n3');
+    const theme = this.#pick(themes);
     const actions = Object.entries(this.#actions()).flatMap(([name, [weight, act]]) =>
-      Array.from({ length: weight }, () => ({ name, act })),
+      Array.from({ length: weight + (theme.includes(name) ? themeWeight : 0) }, () => ({ name, act })),
     );
     for (let step = 0; step < steps; step++) {
       const { name, act } = this.#pick(actions);
       const node = this.#pick(nodeIds);
       world.note(`> ${name} (${node})`);
       await act(node);
-      await world.pass(this.#pick([0, 1, 1, 2, 3, 6, 18]));
+      await world.pass(this.#pick([0, 1, 1, 2, 3, 6, 18]) + (name === 'restore' ? this.#pick([0, settleTicks]) : 0));
     }
     await this.#recover();
   }
@@ -108,14 +123,17 @@ export class History {
   /** @returns each action with its weight. The node may be a mistyped one. */
   #actions(): Record<string, [number, (node: string) => unknown]> {
     const world = this.#world;
-    const { volumes, ledger } = world;
+    const { volumes } = world;
     const volume = (): string => this.#pick(this.#volumes);
+    const holder = (node: string): string =>
+      this.#pick([node, ...nodeIds.filter((id) => world.nodes.get(id).volumes.has('data'))]);
     const relocation = (Node: string) => ({ Volume: volume(), Node, From: this.#pick(['', '', '', ...nodeIds]) });
     return {
       'power off': [3, (node) => world.setHost(node, 'off')],
       'kill the daemon': [1, (node) => world.isUp(node) && world.setHost(node, 'no daemon')],
       boot: [3, () => nodeIds.map((node) => world.setHost(node, 'up'))],
       'swap the disk': [2, (node) => this.#swapDisk(node, world.draw(3) > 0)],
+      'snapshot the disk': [1, (node) => this.#snapshot(node)],
       'new leader': [1, () => world.endCommands().then(() => world.restartLoops())],
       'lose answers': [1, () => world.nodes.loseAnswers()],
       'back up': [2, () => this.#backUp()],
@@ -143,19 +161,10 @@ export class History {
       move: [6, (node) => world.command('move', (signal) => volumes.startMove(relocation(node), signal))],
       assign: [2, (node) => this.#assign({ ...relocation(node), Empty: world.draw(3) === 0 }, true)],
       'follow the advice': [2, () => this.#followAdvice()],
-      'rm --node': [2, (node) => this.#removeCopy(volume(), node, world.draw(5) === 0)],
+      'rm --node': [2, (node) => this.#removeCopy(volume(), holder(node), world.draw(5) === 0)],
       'rm what is stale': [1, () => this.#removeStale()],
-      'docker volume rm': [
-        1,
-        (node) => {
-          const name = volume();
-          if (!this.#isUnused(node, name)) return;
-          ledger.giveUp(name, node);
-          world.nodes.get(node).remove(name);
-          if (world.draw(2) === 0) this.#copyByHand(name, node);
-        },
-      ],
-      prune: [2, (node) => this.#prune(node)],
+      'docker volume rm': [2, (node) => this.#removeOnNode(volume(), holder(node), world.draw(3) === 0)],
+      prune: [2, (node) => this.#prune(holder(node))],
       'copy files by hand': [1, (node) => this.#copyByHand(volume(), node)],
       constrain: [1, (node) => this.#change(this.#pick(['db', 'other']), constrain(`node.id!=${node}`))],
       'docker run': [1, (node) => this.#runContainer(node, volume())],
@@ -195,7 +204,9 @@ export class History {
   #remove(name: string): void {
     const service = this.#service(name);
     this.#world.note(`  ${name}`);
-    if (service) this.#world.control.removeService(service.id);
+    if (!service) return;
+    this.#world.control.removeService(service.id);
+    this.#world.ledger.removedService(name);
   }
 
   #hasNode(id: string): boolean {
@@ -211,9 +222,9 @@ export class History {
     if (node === 'n1') return;
     const world = this.#world;
     const isMember = this.#hasNode(node);
-    if (!isMember) world.addNode(node);
+    if (!isMember) world.join(node);
     world.setHost(node, isMember ? 'off' : 'up');
-    if (isMember) world.control.removeNode(node, true);
+    if (isMember) world.removeNode(node);
   }
 
   /**
@@ -233,6 +244,18 @@ export class History {
     this.#world.setHost(id, 'up');
   }
 
+  /** Takes a snapshot of the node's disk, or goes back to the last one. That gives up what the disk has got since. */
+  #snapshot(id: string): void {
+    const node = this.#world.nodes.get(id);
+    const [disk, earlier] = this.#snapshots.get(id) ?? [];
+    if (disk !== node.disk || !earlier) return void this.#snapshots.set(id, [node.disk, structuredClone(node.disk)]);
+    this.#world.note('  back to the snapshot');
+    this.#world.setHost(id, 'off');
+    for (const volume of this.#volumes) this.#world.ledger.giveUp(volume, id);
+    node.disk = earlier;
+    this.#world.setHost(id, 'up');
+  }
+
   /** A backup also brings back the decisions that the restore of an older one had undone. */
   #backUp(): void {
     const [restore, decisions] = [this.#world.backUp(), this.#decisions];
@@ -249,11 +272,12 @@ export class History {
     world.note(`  backup ${index}`);
     await world.endCommands();
     await this.#backups[index]?.();
-    world.ledger.causes.restored();
     for (const [id, { outages, containers }] of world.nodes.all) {
+      // The manual asks the user to stop the containers of the nodes that joined after the backup.
       if (!this.#hasNode(id) || (outages > 0 && containers.size === 0)) world.setHost(id, 'off');
-      else world.setHost(id, outages > 0 ? 'no daemon' : 'up');
+      if (outages === 0 || containers.size > 0) world.setHost(id, outages > 0 ? 'no daemon' : 'up');
     }
+    world.restored();
   }
 
   #assign(request: Parameters<World['volumes']['assign']>[0], isDecision: boolean): void {
@@ -263,6 +287,7 @@ export class History {
       const { Volumes, NodeID } = await this.#world.volumes.assign(request, signal);
       for (const disk of request.Empty ? [] : [disks.get(NodeID), this.#world.nodes.get(NodeID).disk])
         for (const volume of Volumes) this.#world.ledger.revive(disk?.volumes.get(volume));
+      for (const volume of Volumes) this.#world.ledger.compared(volume);
       if (!isDecision) return;
       const decide = (): void => {
         for (const volume of Volumes) this.#world.ledger.choose(volume, request.Empty ? '' : NodeID);
@@ -296,10 +321,9 @@ export class History {
       this.#change(serviceAnnotations?.name ?? '', constrain());
       return lacksDisk;
     },
+    join: (nodeId) => this.#hasNode(nodeId) || this.#toggleNode(nodeId),
     assign: (request, task) => {
-      const from = this.#world.nodes.all.find(([id]) => request.From.endsWith(id));
-      if (from)
-        for (const copy of from[1].volumes.values()) if (writes(task)) this.#world.ledger.causes.decided(copy, task);
+      this.#world.ledger.causes.decided(task);
       this.#assign(request, request.Empty);
     },
     move: (Volume, Node) =>
@@ -319,19 +343,41 @@ export class History {
     // The user can also give up a copy whose disk is missing.
     const copy = node.volumes.get(volume) ?? this.#unmounted.get(nodeId)?.volumes.get(volume);
     world.command(`rm ${volume} on ${nodeId}${force ? ' by force' : ''}`, async (signal) => {
+      const seen = world.ledger.reachable();
       await world.volumes.remove(volume, nodeId, signal, force);
       if (force) world.ledger.giveUp(volume);
       // The swarm only forgets the copy of a removed node.
       else if (copy && (node.volumes.get(volume) !== copy || !this.#hasNode(nodeId)))
-        world.ledger.removed('volume rm --node', volume, copy);
+        world.ledger.removed('volume rm --node', volume, copy, seen);
+    });
+  }
+
+  #removeOnNode(volume: string, nodeId: string, force: boolean): void {
+    const world = this.#world;
+    const node = world.nodes.get(nodeId);
+    const copy = node.volumes.get(volume);
+    if (!this.#isUnused(nodeId, volume)) return;
+    if (force) {
+      world.ledger.giveUp(volume, nodeId);
+      node.remove(volume);
+      if (world.draw(2) === 0) this.#copyByHand(volume, nodeId);
+      return;
+    }
+    world.command(`docker volume rm ${volume}`, async (signal) => {
+      const seen = world.ledger.reachable();
+      if (copy?.identity && (await world.volumes.isNeeded(volume, nodeId, '', signal))) return world.ledger.kept(copy);
+      if (node.volumes.get(volume) === copy && this.#isUnused(nodeId, volume))
+        this.#removeUnasked('docker volume rm', nodeId, volume, seen);
     });
   }
 
   #removeStale(): void {
     const world = this.#world;
     world.command('ls', async (signal) => {
-      for (const { Name, NodeID, State } of (await world.volumes.list(signal)).Volumes)
-        if (State === 'stale' && this.#isUnused(NodeID, Name)) this.#removeUnasked('the word "stale"', NodeID, Name);
+      const seen = world.ledger.reachable();
+      for (const { Name, NodeID, State: state } of (await world.volumes.list(signal)).Volumes)
+        if (state === 'stale' && this.#isUnused(NodeID, Name))
+          this.#removeUnasked('the word "stale"', NodeID, Name, seen);
     });
   }
 
@@ -343,26 +389,21 @@ export class History {
     return this.#world.isUp(nodeId) && node.volumes.has(volume) && node.users(volume).length === 0 && !isPrepared;
   }
 
-  #removeUnasked(what: string, nodeId: string, volume: string): void {
+  #removeUnasked(what: string, nodeId: string, volume: string, seen?: readonly FakeVolume[]): void {
     const node = this.#world.nodes.get(nodeId);
     const copy = node.volumes.get(volume) ?? { writes: [] };
     this.#world.note(`  ${what} removes ${volume} on ${nodeId}`);
     node.remove(volume);
-    this.#world.ledger.removed(what, volume, copy);
+    this.#world.ledger.removed(what, volume, copy, seen);
   }
 
   #prune(nodeId: string): void {
-    for (const [volume, { identity }] of this.#world.nodes.get(nodeId).volumes) {
-      const isNeeded =
-        identity &&
-        !this.#world.store.view((tx) =>
-          isPrunable(tx, nodeId, {
-            volume,
-            slot: '',
-            replacedIn: isRetired(identity) ? lastGeneration(identity) : undefined,
-          }),
-        );
-      if (!isNeeded && this.#isUnused(nodeId, volume)) this.#removeUnasked('a prune', nodeId, volume);
+    for (const [volume, copy] of this.#world.nodes.get(nodeId).volumes) {
+      const asks = copy.identity !== undefined || originalName(volume) !== volume;
+      const isNeeded = asks && !this.#world.store.view((tx) => isPrunable(tx, nodeId, volume));
+      if (!this.#isUnused(nodeId, volume)) continue;
+      if (isNeeded) this.#world.ledger.kept(copy);
+      else this.#removeUnasked('a prune', nodeId, volume);
     }
   }
 
@@ -381,11 +422,16 @@ export class History {
     world.note('> repair everything');
     for (const id of [...this.#unmounted.keys()]) this.#swapDisk(id);
     for (const id of nodeIds) {
-      if (!this.#hasNode(id)) world.addNode(id);
+      if (!this.#hasNode(id)) world.join(id);
       world.setHost(id, 'up');
       this.#setAvailability(id, NodeSpec_Availability.ACTIVE);
     }
     await world.pass(settleTicks);
+    const claims = world.store.view(claimsIn);
+    for (const { volume, nodeId, service, slot } of claims.all.filter(({ state }) => state === State.LEFT)) {
+      const used = claims.ofSlot(service, slot).find((claim) => claim.volume === volume && isCurrent(claim));
+      if (used) world.ledger.offered(volume, nodeId, used.nodeId);
+    }
     const open = () => this.#waiting().filter(({ status }) => !hasToYield(status?.err));
     for (let round = 0; round < adviceRounds && open().length > 0; round++) {
       this.#followAdvice();

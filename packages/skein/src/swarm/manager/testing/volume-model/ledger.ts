@@ -1,5 +1,5 @@
 /** For tests: knows every write, and judges by the rules of docs/guides/volumes.md. It reads no claim. */
-import { isRetired, lastGeneration } from '../../../../base/containers/volume-identity.ts';
+import { isRetired, lastGeneration, originalName } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { policyOf, serviceName } from '../../volumes/data.ts';
 import type { FakeDisk, FakeNode, FakeVolume } from '../volume-nodes.ts';
@@ -22,12 +22,17 @@ export class Ledger {
   /** Copies whose data a finished move has taken to another node, with that node and its disk. */
   readonly #moved = new WeakMap<FakeVolume, { node: FakeNode; disk: FakeDisk }>();
   #hasMoved = false;
+  /** By volume: the number of writes until the user last decided against some. */
+  readonly #decidedAt = new Map<string, number>();
+  /** The IDs of the services that the user has removed. A restore removes others. */
+  readonly #removedServices = new Set<string>();
 
   constructor(world: World) {
     this.#world = world;
     this.causes = new Causes(world, this.#all, (task) =>
       volumesOf(task).flatMap((volume) => this.#lastWrite(task, volume) ?? []),
     );
+    world.nodes.onOverwrite = (volume, copy) => this.removed('a move', volume, copy);
     world.store.watch((events) => {
       for (const { table, object, previous } of events) {
         const task = object as Task;
@@ -97,8 +102,20 @@ export class Ledger {
     if (copy) this.#moved.delete(copy);
   }
 
+  /** The user has chosen one of the copies, and may remove the others. */
+  compared(volume: string): void {
+    this.#decidedAt.set(volume, this.#all.length);
+  }
+
+  /** A command has refused to remove a copy. */
+  kept(copy: FakeVolume | undefined): void {
+    const isNeeded = this.#last.values().some(({ number }) => copy?.writes.includes(number));
+    if (copy?.writes.length) this.judge(isNeeded ? 'removal' : 'lastCopy', false);
+  }
+
   /** The user has decided against what was written so far, on one node or on all. */
   giveUp(volume: string, nodeId?: string): void {
+    if (nodeId === undefined) this.compared(volume);
     for (const [key, last] of this.#last) {
       const isMeant = nodeId === undefined || this.#copy(nodeId, volume)?.writes.includes(last.number);
       if (last.volume !== volume || !isMeant) continue;
@@ -115,20 +132,45 @@ export class Ledger {
         this.#disowned[id === nodeId ? 'delete' : 'add'](keyOf({ id: task, nodeId: id }));
   }
 
-  /** A command that is not meant to give up data has removed a copy. */
-  removed(what: string, volume: string, copy: FakeVolume): void {
+  removedService(name: string): void {
+    for (const { task } of this.#all)
+      if (task.serviceAnnotations?.name === name) this.#removedServices.add(task.serviceId);
+  }
+
+  /** @returns the copies on the nodes that answer. */
+  reachable(): FakeVolume[] {
+    return this.#world.nodes.all.flatMap(([id, { volumes }]) => (this.#world.isUp(id) ? [...volumes.values()] : []));
+  }
+
+  /**
+   * A command that is not meant to give up data has removed a copy.
+   * @param seen the copies that it could reach when it began. Only a command that names the copy has them.
+   */
+  removed(what: string, name: string, copy: FakeVolume, seen?: readonly FakeVolume[]): void {
+    const volume = originalName(name);
+    const others = [...(seen ?? []), ...this.reachable()].filter((each) => each !== copy);
+    const judge = (rule: Rule, { number, slot, task }: Write): boolean => {
+      const isLost = !others.some((each) => each.writes.includes(number));
+      const isUnneeded =
+        isLost && !this.#hasService(slot) && (seen !== undefined || this.#removedServices.has(task.serviceId));
+      this.judge(rule, isLost && `${what} has removed write ${number} of ${slot}`, isUnneeded && 'unneeded');
+      return isUnneeded;
+    };
     const held = [...this.#last.values()].filter((last) => last.volume === volume && copy.writes.includes(last.number));
-    if (held.length === 0 && copy.writes.length > 0) this.judge('removal', false);
-    for (const last of held) {
-      const remains = this.#world.nodes.all.some(([id]) => this.#copy(id, volume)?.writes.includes(last.number));
-      const violation = !remains && `${what} has removed write ${last.number} of ${last.slot}`;
-      if (this.#moved.has(copy)) this.judge('removal', violation, !remains && 'onlyStale');
-      else if (this.#hasService(last.slot)) this.judge('removal', violation);
-      else {
-        this.judge('removal', violation, 'unneeded');
-        this.#last.delete(`${last.slot} ${volume}`);
-      }
-    }
+    for (const last of held) if (judge('removal', last)) this.#last.delete(`${last.slot} ${volume}`);
+    // The user may name a copy that they have decided against.
+    const newest = this.#all[(copy.writes.at(-1) ?? 0) - 1];
+    const isGivenUp =
+      newest && seen && this.#all.slice(0, this.#decidedAt.get(volume) ?? 0).some(({ task }) => task === newest.task);
+    if (newest && !held.includes(newest) && !isGivenUp) judge('lastCopy', newest);
+  }
+
+  /** The doctor says that a slot's copy on `now` may lack what the one on `old` has. */
+  offered(volume: string, old: string, now: string): void {
+    const [offered, used] = [this.#copy(old, volume), this.#copy(now, volume)];
+    const newest = offered?.writes.at(-1);
+    if (!newest || !used?.arrival || !offered?.identity) return;
+    this.judge('offer', used.writes.includes(newest) && `the doctor offers ${volume} on ${old}`);
   }
 
   #findsLastWrite(task: Task, policy: string | undefined, volume: string): void {

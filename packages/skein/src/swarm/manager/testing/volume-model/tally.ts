@@ -7,6 +7,8 @@ export const rules = {
   oneWriter: 'rule 2: with wait, a copy has one writer',
   hostsData: 'rule 3: a job or reader finds the last write of the writer',
   removal: 'rule 4: only the user removes data that a service needs',
+  lastCopy: 'rule 4: nothing removes the last reachable copy',
+  offer: 'no advice leads to a copy whose files were moved to the one in use',
   advice: 'after all repairs, a user who follows the advice gets the task to run',
 } as const;
 export type Rule = keyof typeof rules;
@@ -14,16 +16,13 @@ export type Rule = keyof typeof rules;
 /** The situations in which a rule does not hold. docs/reference/volumes.md has each text, word for word. */
 export const excuses = {
   failover: 'starts elsewhere on a new volume',
-  takenOver: "Another service can take over a removed service's copy",
   overtaken: 'A job or reader stays on its node if the writer fails over',
   noHost: 'A job or reader has no copy to go to if the writer was removed, or several slots write',
-  unneeded: 'A prune removes the volumes of removed services',
-  onlyStale: 'A stale copy can be removed although the valid one is away',
-  followsAtOnce: 'With `follow`, a task does not wait for the nodes after a restore',
+  unneeded:
+    '`volume rm` removes a volume that no service uses, and a prune those of the services that you have removed',
   outOfReach:
-    'Skein cannot ask a node that joined after the backup or was removed, or a disk that another has replaced',
+    'Skein cannot ask a node that you have removed, a disk that another has replaced, or a new node that stays silent',
   takenAlong: 'All slots that use the former copy follow',
-  severalWriters: 'A copy remembers only one of its writers',
 } as const;
 export type Excuse = keyof typeof excuses;
 

@@ -1,11 +1,12 @@
 /** For tests: three hosts with fake agents and disks around the real control, scheduler, survey, mover and the nodes' check. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { hasCode, silentLogger } from '../../../../base/index.ts';
-import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
+import type { Node, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
 import { mustWaitFor } from '../../../spec/index.ts';
 import { VolumeControl } from '../../control/volumes.ts';
 import { explainWait, isAlive, isOnNode, isWanted, stateOf } from '../../tasks.ts';
+import { noteForgottenNode } from '../../volumes/roll-call.ts';
 import { TestCluster } from '../cluster.ts';
 import { FakeNodes } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
@@ -15,6 +16,8 @@ import { Tally } from './tally.ts';
 
 export const nodeIds = ['n1', 'n2', 'n3'];
 const tickMs = 400;
+/** A node without a manager calls this often. */
+const callMs = 8_000;
 
 interface Container {
   readonly task: Task;
@@ -31,6 +34,10 @@ export class World extends TestCluster {
   #session = new AbortController();
   readonly #commands = new Set<Promise<unknown>>();
   readonly #containers = new Map<string, Container>();
+  /** The hosts that are in the swarm as far as they know. A restored store may have forgotten them. */
+  readonly #joined = new Map<string, Node['description']>();
+  /** The forgotten nodes that were running at the restore, or have called since. */
+  readonly #callers = new Set<string>();
   /** @returns a whole number below `count`. */
   readonly draw: (count: number) => number;
   readonly volumes = new VolumeControl({
@@ -46,12 +53,60 @@ export class World extends TestCluster {
     this.tally = tally;
     this.draw = draw;
     this.nodeVolumes = this.nodes.api;
-    for (const id of nodeIds) this.addNode(id);
+    for (const id of nodeIds) this.join(id);
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {
     await this.endCommands();
     await super[Symbol.asyncDispose]();
+  }
+
+  /** A host that joins again gets a new ID. Here it keeps its ID, which therefore leaves the blacklist. */
+  join(id: string): void {
+    this.addNode(id, ({ status }) => Object.assign(status ?? {}, { state: NodeStatus_State.UNKNOWN }));
+    this.changeNode(id, ({ status }) => Object.assign(status ?? {}, { state: NodeStatus_State.READY }));
+    this.#joined.set(id, this.store.view((tx) => tx.get('node', id))?.description);
+    this.#admit(id);
+  }
+
+  removeNode(id: string): void {
+    this.#joined.delete(id);
+    this.#callers.delete(id);
+    this.control.removeNode(id, true);
+  }
+
+  isKnown(nodeId: string): boolean {
+    return this.#isMember(nodeId) || this.#callers.has(nodeId);
+  }
+
+  /** Call it when the store has gone back to a backup. */
+  restored(): void {
+    this.ledger.causes.restored();
+    this.#callers.clear();
+    for (const id of this.#forgottenHosts()) this.#callers.add(id);
+  }
+
+  #isMember(nodeId: string): boolean {
+    return this.store.view((tx) => tx.get('node', nodeId)) !== undefined;
+  }
+
+  #forgottenHosts(): string[] {
+    return [...this.#joined.keys()].filter((id) => !this.#isMember(id) && this.nodes.get(id).outages === 0);
+  }
+
+  #admit(id: string): void {
+    this.store.update((tx) => {
+      for (const cluster of tx.list('cluster')) {
+        const { [id]: entry, ...blacklistedCertificates } = cluster.blacklistedCertificates;
+        if (entry) tx.update('cluster', { ...cluster, blacklistedCertificates });
+      }
+    });
+  }
+
+  #call(id: string): void {
+    this.#callers.add(id);
+    this.#admit(id);
+    this.store.update((tx) => noteForgottenNode(tx, id, this.#joined.get(id)));
   }
 
   note(text: string): void {
@@ -82,16 +137,18 @@ export class World extends TestCluster {
   }
 
   isUp(nodeId: string): boolean {
-    return this.nodes.get(nodeId).outages === 0 && this.store.view((tx) => tx.get('node', nodeId)) !== undefined;
+    return this.nodes.get(nodeId).outages === 0 && this.#isMember(nodeId);
   }
 
   /** @param how without its daemon, a host keeps its containers. */
   setHost(nodeId: string, how: 'up' | 'off' | 'no daemon'): void {
     const node = this.nodes.get(nodeId);
     if (how === 'up' && node.outages > 0) this.ledger.causes.returned(nodeId);
+    if (how !== 'up' && !this.store.view((tx) => tx.list('cluster')[0]?.forgottenNodes[nodeId]))
+      this.#callers.delete(nodeId);
     node.outages = Number(how !== 'up');
     if (how === 'off') for (const id of node.containers.keys()) this.#end({ id, nodeId });
-    if (!this.store.view((tx) => tx.get('node', nodeId))) return;
+    if (!this.#isMember(nodeId)) return;
     const state = how === 'up' ? NodeStatus_State.READY : NodeStatus_State.DOWN;
     this.changeNode(nodeId, ({ status }) =>
       Object.assign(status ?? {}, { state, hostAnswers: how !== 'off' && node.containers.size > 0 }),
@@ -103,6 +160,7 @@ export class World extends TestCluster {
       await turn();
       await this.clock.advanceAsync(tickMs);
       for (const { task } of this.#containers.values()) this.ledger.write(task);
+      if (this.clock.elapsed() % callMs < tickMs) for (const id of this.#forgottenHosts()) this.#call(id);
       this.answerOrders();
       this.#stopContainers();
       for (const task of this.tasks().filter((each) => isOnNode(each) && this.isUp(each.nodeId))) {
