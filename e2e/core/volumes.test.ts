@@ -126,8 +126,9 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
     assert.equal(await sh('skein service exec safe cat /data/f'), 'rows');
     const stale = await cluster.runAsync('node2', 'docker run --rm -v safe:/data ubuntu true');
     assert.match(stale.stderr, /volume safe on this host is stale, because a copy on node3 has replaced it/);
+    await sh('docker ps -aq -f volume=safe | xargs -r docker rm', 'node2');
     assert.doesNotMatch(await sh('docker volume prune -af', 'node2'), /safe/);
-    await eventually('the stale copy is removed', () => sh('docker volume rm safe', 'node2'));
+    await sh('docker volume rm safe', 'node2');
     await sh('docker service rm safe');
   });
 

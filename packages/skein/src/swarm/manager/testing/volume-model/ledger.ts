@@ -169,7 +169,7 @@ export class Ledger {
   offered(volume: string, old: string, now: string): void {
     const [offered, used] = [this.#copy(old, volume), this.#copy(now, volume)];
     const newest = offered?.writes.at(-1);
-    if (!newest || !used?.arrival || !offered?.identity) return;
+    if (!newest || !used || !offered?.identity) return;
     this.judge('offer', used.writes.includes(newest) && `the doctor offers ${volume} on ${old}`);
   }
 
