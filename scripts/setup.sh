@@ -88,6 +88,7 @@ if [ "$purpose" = "--long" ]; then
   # They make and run test machines.
   need_command qemu-system-x86_64 qemu-system-x86
   need_command depmod kmod
+  need_file /usr/sbin/rpc.nfsd nfs-kernel-server
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs
   need_command qemu-system-aarch64 qemu-system-arm

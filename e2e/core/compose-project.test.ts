@@ -153,7 +153,7 @@ test('a Compose project is deployed, changed and rolled back without a failed re
   await context.test('scaling the database fails with the remedy, and starts no second writer', () => {
     const { exitCode, stderr } = run('skein service scale shop_db=2');
     assert.equal(exitCode, 1);
-    assert.match(stderr, /belongs to shop_db.1, .*: raise the replicas of shop_db in its file and deploy that/);
+    assert.match(stderr, /belongs to shop_db.1, .*: lower the replicas of shop_db again.*A database must never get/);
     must('skein service scale shop_db=1');
     assert.deepEqual(tasksOf('db'), database);
   });

@@ -51,7 +51,7 @@ curl -s -m 20 -o /dev/null -w '%{http_code}\\n' --unix-socket /run/docker.sock h
 const ofSwarm = `
 skein info | grep '^  volumes:'
 docker service inspect -f '{{index .Spec.Labels "skein.stack.writers"}}' shop_db
-skein service scale --detach shop_db=2 2>&1 | grep -o 'shop_db.2 .*: raise the replicas'
+skein service scale --detach shop_db=2 2>&1 | grep -o 'shop_db.2 .*: lower the replicas'
 until docker service ps --no-trunc shop_db | grep -q 'shop_db.2.*second writer'; do sleep 0.2; done
 docker service scale --detach shop_db=1
 skein service update --detach --no-resolve-image --update-order start-first notes 2>&1 | grep -o 'the old task of notes stops first'

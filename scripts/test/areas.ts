@@ -43,7 +43,7 @@ export const areas: Readonly<Record<string, Area>> = {
       skein(`swarm/manager/volumes/ swarm/manager/deployment/ swarm/manager/writers/ swarm/manager/drain/ tasks/volumes/ cli/commands/data/ cli/commands/volume.ts
       api/routes/volumes.ts api/routes/cluster-volumes.ts api/routes/cluster-disks.ts`),
     tests: words(`faults/database faults/application faults/backups-guide faults/nemesis. faults/state failures/disk
-      core/compose-project core/plugins dockerd/clients dockerd/interop-migration upgrade/from- upgrade/bigger-disk vm/power-copy`),
+      core/compose-project core/plugins dockerd/clients dockerd/interop-migration upgrade/from- upgrade/bigger-disk vm/nfs vm/power-copy`),
   },
   mounts: {
     sources: skein(`runtime/container/mounts/ runtime/container/plugins/ runtime/container/user-paths/

@@ -21,7 +21,7 @@ export const alone = [
   // They load both processors on purpose.
   ...['faults/busy', '-faults.long'],
   // They keep two or three emulated machines busy, and each needs a processor to meet its timeouts.
-  ...['cluster-wireguard', 'daemons', 'data-path', 'encryption', 'nat', 'oldest-kernel', 'systems'].map(
+  ...['cluster-wireguard', 'daemons', 'data-path', 'encryption', 'nat', 'nfs', 'oldest-kernel', 'systems'].map(
     (name) => `vm/${name}.long`,
   ),
 ];

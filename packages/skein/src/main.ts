@@ -60,6 +60,7 @@ async function main(): Promise<void> {
     await (await import('./daemon/keeper/gossip.ts')).runKeeperGossip(rest);
   if (word === 'keeper-watch' && rest.length >= 3)
     await (await import('./daemon/keeper/watch.ts')).runKeeperWatch(rest);
+  if (word === 'keeper-fence' && rest.length >= 1) await (await import('./daemon/fence/run.ts')).runFence(rest);
   if (word === 'keeper-rebind' && rest.length >= 4) (await import('./daemon/keeper/rebind.ts')).rebind(rest);
   // Only `skein migrate` runs this one.
   if (word === 'migrate-stand-in') await (await import('./from-docker/heartbeats.ts')).runHeartbeats();

@@ -1,7 +1,7 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { existsSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { lackOf } from '../base/host/disk-space.ts';
 import { collectAtSteadyGrowth } from '../base/host/garbage.ts';
 import { allowancePlugins, systemClock } from '../base/index.ts';
@@ -21,6 +21,7 @@ import { serveReach } from '../tasks/reach/index.ts';
 import { Rescues, serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { spaceOf } from './disk-space.ts';
+import { DaemonFence } from './fence/fence.ts';
 import { hostIdOf } from './host-id.ts';
 import { placeStore, readHang } from './keeper/index.ts';
 import { hostNameservers } from './nameservers.ts';
@@ -111,6 +112,8 @@ export async function openSwarm(
   );
   serveProxy({ ...networking, queries, proxy, mayOrder: (caller) => diagnosis.mayOrder(caller), logger });
 
+  const fence = parts.use(new DaemonFence({ execRoot: resolve(daemon.paths.execRoot), runtime, logger: log('fence') }));
+
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys, identity }) => {
     const cluster = new ClusterNetwork({
       ...networking,
@@ -168,7 +171,13 @@ export async function openSwarm(
       await executor.leave();
       verdicts.forget();
     };
-    return { executor, witness: cluster.view, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
+    return {
+      executor,
+      fence,
+      witness: cluster.view,
+      leave,
+      [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose](),
+    };
   };
 
   const swarm = parts.use(

@@ -60,7 +60,7 @@ export const skeinLabels = {
     page: '../adr/0011-deaths.md',
     values: ['fast', 'patient', 'never'],
     effect: [
-      'A task is replaced as soon as its host does not answer. This is the default without lasting data',
+      'A task is replaced as soon as its host does not answer, unless it waits for its data. This is the default without lasting data',
       'It is replaced after three missed heartbeats, and only if another node can run it. This is the default with a writable named volume or bind mount. The volume of a [plugin](../guides/plugins.md#where-a-task-runs) needs the label',
       'It is replaced only when its node is drained, removed, or down for a day',
     ],

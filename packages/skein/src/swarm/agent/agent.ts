@@ -11,7 +11,7 @@ import { SessionSettings } from './session-settings.ts';
 import { awaitMoves } from './shutdown.ts';
 import { StatusReporter } from './status-reporter.ts';
 import { openTaskDatabase, type TaskDatabase } from './task-database.ts';
-import type { AttachmentRequest, Executor } from './types.ts';
+import type { AttachmentRequest, Executor, HostFence } from './types.ts';
 import { VxlanMark } from './vxlan-mark.ts';
 import { Worker } from './worker.ts';
 
@@ -31,6 +31,7 @@ export interface OwnManager {
 
 export interface AgentOptions {
   readonly executor: Executor;
+  readonly fence?: HostFence | undefined;
   /** The agent follows its renewals, adopts new roots and requests renewal when the role changes. */
   readonly identity: NodeIdentity;
   /** `host:port` of the first managers to try. The agent remembers those of its last session as well. */
@@ -88,6 +89,7 @@ export class Agent {
     this.#settings = new SessionSettings({ executor, identity, managers, vxlanMark, logger });
     this.#sessions = new SessionLoop({
       executor,
+      fence: options.fence,
       identity,
       managers,
       route: (address) => this.#route(address),
@@ -168,6 +170,7 @@ export class Agent {
     if (!stopTasks && this.#options.executor.isRestarting?.()) await this.#announceRestart();
     this.#closing.abort(new Error('agent closed'));
     await this.#atMost(closeTimeoutMs, this.#running);
+    if (stopTasks) this.#options.fence?.set(undefined);
     if (stopTasks) await this.#atMost(leaveTimeoutMs, this.#worker.removeAll());
     await this.#atMost(closeTimeoutMs, this.#worker.close());
     this.#database[Symbol.dispose]();

@@ -16,7 +16,7 @@ import type { KnownManagers } from './managers.ts';
 import { Session } from './session.ts';
 import type { SessionSettings } from './session-settings.ts';
 import type { StatusReporter } from './status-reporter.ts';
-import type { Executor } from './types.ts';
+import type { Executor, HostFence } from './types.ts';
 import type { Worker } from './worker.ts';
 
 /**
@@ -50,6 +50,7 @@ type Connection =
 
 export interface SessionLoopOptions {
   readonly executor: Executor;
+  readonly fence?: HostFence | undefined;
   readonly identity: NodeIdentity;
   readonly managers: KnownManagers;
   /** @returns the address at which this host reaches the manager with an advertised address. */
@@ -209,9 +210,11 @@ export class SessionLoop {
       reporter,
       dataPath: this.#options.executor.dataPathProgress,
       images: this.#options.executor.orderedImages,
+      fence: this.#options.fence,
       clock,
       logger,
       message: async (message) => {
+        if (message.node) this.#options.fence?.set(message.node.status?.fence?.order);
         await settings.apply(message).finally(changed);
         // A node that joins knows one manager until the first message, which names all.
         if (hasAlternative() !== hadAlternative) await this.#renew(renewal);

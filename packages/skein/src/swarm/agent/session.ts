@@ -1,6 +1,7 @@
 import { type Duration, durationMs } from '@bufbuild/protobuf/wkt';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { type Clock, delay, errorText, type Logger, SkeinError, type Timer, Wakeup } from '../../base/index.ts';
+import { Silences } from '../../base/network/isolation.ts';
 import { clonedId } from '../../base/swarmkit/clone.ts';
 import {
   AssignmentsMessage_Type,
@@ -21,7 +22,7 @@ import {
 import { LogPublisher } from './log-publisher.ts';
 import { watchSilence } from './silence.ts';
 import type { StatusReporter } from './status-reporter.ts';
-import type { AttachmentRequest, DataPathProgress, OrderedImages } from './types.ts';
+import type { AttachmentRequest, DataPathProgress, HostFence, OrderedImages } from './types.ts';
 import type { Worker } from './worker.ts';
 
 /** Time for a manager to answer if another one could take over (swarmkit agent/session.go: dispatcherRPCTimeout). */
@@ -59,6 +60,7 @@ export interface SessionOptions {
   readonly reporter: StatusReporter;
   readonly dataPath?: DataPathProgress | undefined;
   readonly images?: OrderedImages | undefined;
+  readonly fence?: HostFence | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Handles a Session message, before the next one is read and before the first assignments. */
@@ -245,14 +247,18 @@ export class Session {
     }
   }
 
-  /** A new report about the data path or an image does not wait for the next period. */
+  /** A new report about the data path, an image or the fence does not wait for the next period. */
   async #heartbeat(signal: AbortSignal): Promise<void> {
-    const { clock, dataPath, images } = this.#options;
+    const { clock, dataPath, images, fence } = this.#options;
     const due = new Wakeup();
     using listening = new DisposableStack();
-    for (const source of [dataPath, images]) if (source) listening.defer(source.onReport(() => due.notify()));
+    for (const source of [dataPath, images, fence]) if (source) listening.defer(source.onReport(() => due.notify()));
+    using silences = fence && new Silences(fence.probe, clock);
     while (!signal.aborted) {
-      const { period, patience } = await this.#beat(signal);
+      const sentMs = clock.elapsed();
+      const { period, patience, suspects } = await this.#beat(signal, silences?.report ?? {});
+      fence?.heard(clock.elapsed() - sentMs);
+      silences?.watch(suspects);
       this.#patienceMs = millisecondsOf(patience);
       const periodMs = millisecondsOf(period);
       if (periodMs <= 0) throw new SkeinError('Internal', 'the manager requested an invalid heartbeat period');
@@ -266,12 +272,14 @@ export class Session {
    * The only manager also gets a heartbeat on a new connection if it does not answer in time: after an outage of several seconds,
    * TCP waits as long again before it repeats what was lost, and the manager would give this node up.
    */
-  async #beat(signal: AbortSignal): Promise<HeartbeatResponse> {
+  async #beat(signal: AbortSignal, silences: Record<string, number>): Promise<HeartbeatResponse> {
     const { unfit, present } = this.#options.worker;
     const request = {
       sessionId: this.#sessionId,
       dataPath: this.#options.dataPath?.report,
       images: [...(this.#options.images?.reports ?? [])],
+      fence: this.#options.fence?.report,
+      silences,
       hasOnlyAssigned: this.#hasAssignments && !present.isRemoving,
       ...(unfit && { unfit: { subject: unfit.subject, remedy: unfit.remedy } }),
     };

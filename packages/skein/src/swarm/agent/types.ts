@@ -2,6 +2,8 @@
  * The contract between agent and executor. The agent owns the session with the manager, the assignments and the task
  * state machine. The executor owns containers and networks.
  */
+
+import type { Probe } from '../../base/network/isolation.ts';
 import type {
   DataPathReport,
   ImageOrder,
@@ -12,7 +14,13 @@ import type {
   SessionMessage,
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Config, Node, Secret, Task } from '../../base/swarmkit/gen/objects_pb.js';
-import type { EncryptionKey, NodeDescription, PortStatus, WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
+import type {
+  EncryptionKey,
+  FenceOrder,
+  NodeDescription,
+  PortStatus,
+  WeightedPeer,
+} from '../../base/swarmkit/gen/types_pb.js';
 
 /**
  * Thrown by a controller if the same step may succeed later. The step is repeated, and the task's status shows the
@@ -128,6 +136,18 @@ export interface OrderedImages {
   readonly reports: readonly ImageReport[];
   /** @param isComplete a session begins. Its leader may be new, and about to repeat the orders. */
   set(orders: readonly ImageOrder[], isComplete: boolean): void;
+  /** @returns a function that ends the calls. */
+  onReport(listener: () => void): () => void;
+}
+
+/** Stops the host's writers of shared storage when it is cut off, also without the daemon. */
+export interface HostFence {
+  /** The part of the order that is in force. */
+  readonly report: FenceOrder | undefined;
+  readonly probe: Probe;
+  set(order: FenceOrder | undefined): void;
+  /** A leader has answered a heartbeat that was sent this long ago. */
+  heard(agoMs: number): void;
   /** @returns a function that ends the calls. */
   onReport(listener: () => void): () => void;
 }

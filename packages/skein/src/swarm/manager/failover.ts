@@ -7,13 +7,16 @@ import { rpcInvalid } from '../../base/index.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { type Mount, Mount_Type, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
+import { type Fence, type Mount, Mount_Type, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 import { messages } from './dispatcher/constants.ts';
 import { unmetNeed } from './needs.ts';
 import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
-import { dataOf, hasData, policyOf } from './volumes/data.ts';
+import { nodeName, slotName } from './volumes/claims.ts';
+import { dataOf, hasData, policyOf, slotSpecOf } from './volumes/data.ts';
 import { writesToPlugin } from './volumes/plugins.ts';
+import { placesOf } from './writers/places.ts';
+import { writesAlone } from './writers/rivals.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
 export const failoverLabel = skeinLabels.failover.key;
@@ -61,7 +64,8 @@ export function isUnreachable(tx: ReadTransaction, task: Task): boolean {
 /** @returns whether an unreachable task may be replaced now. */
 export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): boolean {
   const policy = failoverOf(service, task);
-  if (tx.get('node', task.nodeId)?.status?.hostAnswers && (hasData(tx, task) || writesToPlugin(tx, task))) return false;
+  const isBound = (): boolean => hasData(tx, task) || writesToPlugin(tx, task) || writesAloneToServer(tx, task);
+  if (tx.get('node', task.nodeId)?.status?.hostAnswers && isBound()) return false;
   if (policy !== 'patient') return policy === 'fast';
   const couldRun = (node: Node) =>
     node.id !== task.nodeId &&
@@ -96,14 +100,46 @@ export function isGivenUp(tx: ReadTransaction, service: Service, task: Task): bo
   return failoverOf(service, task) === 'fast' || hasMissedHeartbeats(tx, task);
 }
 
-/** @returns whether the user accepts that a task may still write, because its node cannot be told to stop it. */
-export function isWrittenOff(tx: ReadTransaction, service: Service | undefined, task: Task): boolean {
+export const asksForFailover = (service: Service | undefined): boolean =>
+  ['fast', 'patient'].includes(service?.spec?.annotations?.labels[failoverLabel] ?? '');
+
+function writesAloneToServer(tx: ReadTransaction, task: Task): boolean {
+  const slot = slotSpecOf(tx, task);
+  return (slot ? placesOf(tx, slot) : []).some(
+    (place) => slot && place.reach === 'server' && writesAlone(tx, slot.service, place),
+  );
+}
+
+/** @returns the fence of the task's node, if that stops the task when the host is cut off. */
+function fenceOf(tx: ReadTransaction, { id, nodeId }: Task): Fence | undefined {
+  const fence = tx.get('node', nodeId)?.status?.fence;
+  return fence?.armedIds.includes(id) ? fence : undefined;
+}
+
+/** @returns whether a task on a lost host has stopped: its fence has closed, or the user says so by draining or removing the node. */
+export function hasStoppedWriting(tx: ReadTransaction, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
   if (!node) return true;
-  if (node.status?.state !== NodeStatus_State.DOWN || node.status.hostAnswers) return false;
-  if (node.spec?.availability === NodeSpec_Availability.DRAIN) return true;
-  const label = service?.spec?.annotations?.labels[failoverLabel] ?? 'never';
-  return service !== undefined && label !== 'never' && isGivenUp(tx, service, task);
+  if (node.status?.state !== NodeStatus_State.DOWN) return false;
+  const isConfirmed = node.spec?.availability === NodeSpec_Availability.DRAIN && !node.status.hostAnswers;
+  return isConfirmed || fenceOf(tx, task)?.isClosed === true;
+}
+
+/** For a plugin's volume. Without a fence, the label is the user's word that the storage keeps the old host out. */
+export function isWrittenOff(tx: ReadTransaction, service: Service | undefined, task: Task): boolean {
+  if (hasStoppedWriting(tx, task)) return true;
+  if (!service || fenceOf(tx, task) || tx.get('node', task.nodeId)?.status?.hostAnswers) return false;
+  return asksForFailover(service) && isGivenUp(tx, service, task);
+}
+
+/** @param data such as `volume data`. @returns why a task waits for a writer whose node is down. */
+export function explainLostWriter(tx: ReadTransaction, writer: Task, data: string): string {
+  const witnesses = fenceOf(tx, writer)?.order?.witnesses.map(({ nodeId }) => nodeName(tx, nodeId));
+  const byItself = witnesses
+    ? `it counts as stopped when ${witnesses.join(' and ')} cannot reach that host for a while. Or, `
+    : '';
+  const name = slotName({ service: writer.serviceAnnotations?.name ?? '', slot: writer.slot });
+  return `${nodeName(tx, writer.nodeId)} is down, and ${name} may still write to ${data} there: ${byItself}if that host is off, drain or remove it`;
 }
 
 function hasMissedHeartbeats(tx: ReadTransaction, { nodeId }: Pick<Task, 'nodeId'>): boolean {

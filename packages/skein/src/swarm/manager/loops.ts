@@ -22,6 +22,8 @@ import type { Survey } from './volumes/survey.ts';
 
 export type { LocalRoute } from './allocator/index.ts';
 
+import { WriterRecorder } from './writers/recorder.ts';
+
 export interface ManagerLoopsOptions extends LoopContext {
   /** Recently allocated and freed values, shared with the control. */
   readonly quarantine: Quarantine;
@@ -46,6 +48,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
       reconcileProxy(tx, options, checkNewProxy);
       upgradeProxyImage(tx);
     }),
+    new WriterRecorder(options),
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine, options.survey),
     new BalanceLabels(options),

@@ -112,6 +112,7 @@ export class Membership implements AsyncDisposable {
     const own = { advertised, local: localAddress(state.addresses.listen) };
     membership.#agent = await Agent.start({
       executor: host.executor,
+      fence: host.fence,
       identity,
       managers: state.role === 'manager' ? [advertised, ...state.managers] : state.managers,
       ownManager: () => (membership.#manager === undefined ? undefined : own),

@@ -3,7 +3,7 @@
 import type { Duplex } from 'node:stream';
 import type { ClusterSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import type { NodeDescription, NodeTLSInfo } from '../../base/swarmkit/gen/types_pb.js';
-import type { AttachmentRequest, Executor } from '../agent/types.ts';
+import type { AttachmentRequest, Executor, HostFence } from '../agent/types.ts';
 import type { NodeIdentity } from '../identity/index.ts';
 import type { ClusterLogs, Control, HostWitness } from '../manager/types.ts';
 import type { CurrentOptions, EtcdCondition } from '../replication/index.ts';
@@ -130,6 +130,7 @@ export interface SwarmNode extends AsyncDisposable {
 /** The host's executor while the host is in a swarm. Disposing it keeps containers and traffic running. */
 export interface HostExecutor extends AsyncDisposable {
   readonly executor: Executor;
+  readonly fence?: HostFence;
   /** The gossip's view of the other hosts. */
   readonly witness: HostWitness;
   /** Leaves the gossip and removes the cluster's networks from this host. */

@@ -6,7 +6,7 @@
 
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
-import type { EncryptionKey, NodeDescription, PortConfig, TaskStatus, Unfitness, VolumeAssignment, WeightedPeer } from "./types_pb.js";
+import type { EncryptionKey, FenceOrder, NodeDescription, PortConfig, TaskStatus, Unfitness, VolumeAssignment, WeightedPeer } from "./types_pb.js";
 import type { Config, DataPath, DataPathChange, DataPathChange_Phase, DataPathEnd, Node, Secret, Task } from "./objects_pb.js";
 import type { Duration } from "@bufbuild/protobuf/wkt";
 import type { ContainerSpec } from "./specs_pb.js";
@@ -208,6 +208,20 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
    * @generated from field: repeated docker.swarmkit.v1.ImageReport images = 1004;
    */
   images: ImageReport[];
+
+  /**
+   * Skein's own: the part of its order that the host carries out, even without its daemon.
+   *
+   * @generated from field: docker.swarmkit.v1.FenceOrder fence = 1006;
+   */
+  fence?: FenceOrder | undefined;
+
+  /**
+   * Skein's own: for how many milliseconds each of the suspects has not answered this host, by address.
+   *
+   * @generated from field: map<string, double> silences = 1007;
+   */
+  silences: { [key: string]: number };
 };
 
 /**
@@ -399,6 +413,13 @@ export declare type HeartbeatResponse = Message<"docker.swarmkit.v1.HeartbeatRes
    * @generated from field: repeated string moving_tasks = 1001;
    */
   movingTasks: string[];
+
+  /**
+   * Skein's own: the addresses of the lost hosts whose fence has this node as a witness.
+   *
+   * @generated from field: repeated string suspects = 1002;
+   */
+  suspects: string[];
 };
 
 /**

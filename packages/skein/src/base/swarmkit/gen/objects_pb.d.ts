@@ -917,6 +917,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   https?: HttpsSettings | undefined;
 
   /**
+   * Skein's own: which services have had their data alone. It outlives them.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.DataWriter data_writers = 1017;
+   */
+  dataWriters: DataWriter[];
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;
@@ -957,6 +964,45 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
  * Use `create(ClusterSchema)` to create a new message.
  */
 export declare const ClusterSchema: GenMessage<Cluster>;
+
+/**
+ * Skein's own: a service that has written to some data.
+ *
+ * @generated from message docker.swarmkit.v1.DataWriter
+ */
+export declare type DataWriter = Message<"docker.swarmkit.v1.DataWriter"> & {
+  /**
+   * @generated from field: string service = 1;
+   */
+  service: string;
+
+  /**
+   * The volume's name, or the path or export.
+   *
+   * @generated from field: string place = 2;
+   */
+  place: string;
+
+  /**
+   * As in VolumeClaim. Empty unless it is a plain volume.
+   *
+   * @generated from field: string data = 3;
+   */
+  data: string;
+
+  /**
+   * No two of its slots write to one copy.
+   *
+   * @generated from field: bool is_alone = 4;
+   */
+  isAlone: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.DataWriter.
+ * Use `create(DataWriterSchema)` to create a new message.
+ */
+export declare const DataWriterSchema: GenMessage<DataWriter>;
 
 /**
  * Skein's own: the leader moves these tasks one at a time.
@@ -1586,6 +1632,13 @@ export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
    * @generated from field: repeated string beside = 14;
    */
   beside: string[];
+
+  /**
+   * For FREE: its node has said that it is memory or a cache. Otherwise it counts as shared storage.
+   *
+   * @generated from field: bool is_scratch = 40;
+   */
+  isScratch: boolean;
 
   /**
    * The volume's plugin, as its node has named it.

@@ -536,6 +536,13 @@ export declare type NodeStatus = Message<"docker.swarmkit.v1.NodeStatus"> & {
    * @generated from field: repeated string clones = 1003;
    */
   clones: string[];
+
+  /**
+   * Skein's own: set while the node runs the only writer of some shared storage.
+   *
+   * @generated from field: docker.swarmkit.v1.Fence fence = 1004;
+   */
+  fence?: Fence | undefined;
 };
 
 /**
@@ -573,6 +580,96 @@ export enum NodeStatus_State {
  * Describes the enum docker.swarmkit.v1.NodeStatus.State.
  */
 export declare const NodeStatus_StateSchema: GenEnum<NodeStatus_State>;
+
+/**
+ * Skein's own: the leader's order to a host. It stops these tasks when it has heard no witness for `patience_ms`.
+ *
+ * @generated from message docker.swarmkit.v1.FenceOrder
+ */
+export declare type FenceOrder = Message<"docker.swarmkit.v1.FenceOrder"> & {
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.FenceOrder.Witness witnesses = 1;
+   */
+  witnesses: FenceOrder_Witness[];
+
+  /**
+   * @generated from field: repeated string task_ids = 2;
+   */
+  taskIds: string[];
+
+  /**
+   * Those of them whose user asks for failover even if the host cannot drop their pending writes.
+   *
+   * @generated from field: repeated string trusted_ids = 3;
+   */
+  trustedIds: string[];
+
+  /**
+   * @generated from field: double patience_ms = 4;
+   */
+  patienceMs: number;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.FenceOrder.
+ * Use `create(FenceOrderSchema)` to create a new message.
+ */
+export declare const FenceOrderSchema: GenMessage<FenceOrder>;
+
+/**
+ * @generated from message docker.swarmkit.v1.FenceOrder.Witness
+ */
+export declare type FenceOrder_Witness = Message<"docker.swarmkit.v1.FenceOrder.Witness"> & {
+  /**
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+
+  /**
+   * Its address in the gossip.
+   *
+   * @generated from field: string address = 2;
+   */
+  address: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.FenceOrder.Witness.
+ * Use `create(FenceOrder_WitnessSchema)` to create a new message.
+ */
+export declare const FenceOrder_WitnessSchema: GenMessage<FenceOrder_Witness>;
+
+/**
+ * Skein's own.
+ *
+ * @generated from message docker.swarmkit.v1.Fence
+ */
+export declare type Fence = Message<"docker.swarmkit.v1.Fence"> & {
+  /**
+   * @generated from field: docker.swarmkit.v1.FenceOrder order = 1;
+   */
+  order?: FenceOrder | undefined;
+
+  /**
+   * The tasks for which the node has confirmed the order.
+   *
+   * @generated from field: repeated string armed_ids = 2;
+   */
+  armedIds: string[];
+
+  /**
+   * All witnesses have missed the host for so long that it has stopped those tasks.
+   *
+   * @generated from field: bool is_closed = 3;
+   */
+  isClosed: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.Fence.
+ * Use `create(FenceSchema)` to create a new message.
+ */
+export declare const FenceSchema: GenMessage<Fence>;
 
 /**
  * Skein's own: why a node cannot start tasks. The texts have no numbers that change, because each change is stored.

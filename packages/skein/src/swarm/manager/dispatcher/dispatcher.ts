@@ -26,6 +26,7 @@ import { runsSkein } from '../group/requirements.ts';
 import { ProxyFeed } from '../https/index.ts';
 import type { ImageOrders } from '../image-orders.ts';
 import { LatestCalls } from '../latest-calls.ts';
+import { Loop } from '../loop.ts';
 import { checkDescription, checkedStatus, checkedUnfitness, withoutUnfiltered } from '../reported.ts';
 import { endsRestoreWait, type RestoreWait } from '../restore-wait.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
@@ -33,6 +34,7 @@ import { isAlive, isAttachment } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
 import { noteForgottenNode } from '../volumes/roll-call.ts';
 import { concernsTunnels, gossipAddress } from '../wireguard.ts';
+import { Fences } from '../writers/fences.ts';
 import { AssignmentSet } from './assignments.ts';
 import { Clones } from './clones.ts';
 import {
@@ -98,6 +100,8 @@ export class Dispatcher {
   readonly #unwatch: () => void;
   readonly #hosts: HostWatch | undefined;
   readonly #downHosts: DownHosts | undefined;
+  readonly #fences: Fences;
+  readonly #fenceLoop: Loop;
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
@@ -133,6 +137,15 @@ export class Dispatcher {
         witness: options.witness,
         answers: (id, does) => this.#statuses.hostAnswers(id, does),
       });
+    this.#fences = new Fences({
+      store,
+      clock,
+      logger,
+      graceMs: () => this.#heartbeatPeriodMs() * gracePeriods,
+      answers: async (address) => (await options.witness?.answers(address)) ?? false,
+    });
+    this.#fenceLoop = new Loop(options, this.#fences);
+    this.#fenceLoop.start();
   }
 
   /** Wakes the streams that a commit concerns. */
@@ -191,6 +204,7 @@ export class Dispatcher {
   close(): void {
     this.#hosts?.close();
     this.#downHosts?.close();
+    void this.#fenceLoop[Symbol.asyncDispose]();
     this.#clones.close();
     this.#unwatch();
     this.#stopping.abort();
@@ -222,9 +236,9 @@ export class Dispatcher {
   }
 
   #heartbeat(
-    { sessionId, restarting, shutdown, unfit, dataPath, hasOnlyAssigned, images }: HeartbeatRequest,
+    { sessionId, restarting, shutdown, unfit, dataPath, hasOnlyAssigned, images, fence, silences }: HeartbeatRequest,
     values: ContextValues,
-  ): { period: Duration; patience?: Duration; movingTasks: string[] } {
+  ): { period: Duration; patience?: Duration; movingTasks: string[]; suspects: string[] } {
     this.#checkRunning();
     const { nodeId } = callerOf(values);
     if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
@@ -236,7 +250,9 @@ export class Dispatcher {
     this.#options.orders?.take(nodeId, images);
     if (hasOnlyAssigned) this.#options.restoreWait?.cleared(nodeId);
     const movingTasks = this.#options.followShutdown?.(nodeId, shutdown) ?? [];
-    return { period: durationFromMs(Math.round(dueMs)), movingTasks, ...this.#patience(isPatient) };
+    // The announcements carry no reports.
+    const suspects = restarting || shutdown ? [] : this.#fences.take(nodeId, fence, silences);
+    return { period: durationFromMs(Math.round(dueMs)), movingTasks, suspects, ...this.#patience(isPatient) };
   }
 
   async *#session(request: SessionRequest, context: HandlerContext): AsyncGenerator<SessionMessage> {

@@ -2,11 +2,12 @@
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { explainLostWriter, hasStoppedWriting } from '../failover.ts';
 import { isOnNode, isOutdated, isWanted, setDesiredState } from '../tasks.ts';
 import { describeVolume, nodeName, slotName } from '../volumes/claims.ts';
-import { type SlotSpec, slotSpecOf } from '../volumes/data.ts';
+import { type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { type DataPlace, overlaps, placesOf } from '../writers/places.ts';
-import { conflictOf, isGuarded } from '../writers/rivals.ts';
+import { conflictOf, holds, isExclusive, writesAlone } from '../writers/rivals.ts';
 
 /** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
 export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string): string | undefined {
@@ -26,7 +27,10 @@ export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string
     const isOwn = isSameSlot(slot, last);
     // A rollback keeps the task that runs, and removes this one.
     const isUndone = isOutdated(tx, slot.service, task) && !isOutdated(tx, slot.service, last);
-    if (isOwn && !isUndone) setDesiredState(tx, last.id, TaskState.SHUTDOWN);
+    const state = tx.get('node', last.nodeId)?.status?.state;
+    if (state === NodeStatus_State.DOWN) return explainLostWriter(tx, last, describeVolume(place.volume));
+    // The task of a silent node stays wanted, so that it runs on if the node returns in time.
+    if (isOwn && state === NodeStatus_State.READY && !isUndone) setDesiredState(tx, last.id, TaskState.SHUTDOWN);
     const name = slotName({ service: last.serviceAnnotations?.name ?? '', slot: last.slot });
     return `waiting for ${name} on ${nodeName(tx, last.nodeId)} to stop: it writes to ${describeVolume(place.volume)}`;
   }
@@ -38,13 +42,17 @@ const isSameSlot = ({ service, slot }: SlotSpec, task: Task): boolean =>
 
 function isInTheWay(tx: ReadTransaction, slot: SlotSpec, place: DataPlace, other: Task): boolean {
   if (isWanted(other) && !isSameSlot(slot, other)) return false;
-  // Tasks on shared storage fail over, although their host may only be cut off.
-  if (tx.get('node', other.nodeId)?.status?.state !== NodeStatus_State.READY) return false;
   const service = tx.get('service', other.serviceId);
   // The task of a removed service still has its spec. Its slot has no fellows any more.
   const theirs = { service: service ?? slot.service, slot: other.slot, spec: other.spec };
-  if (![slot, theirs].some((each) => isGuarded(tx, each.service, place))) return false;
+  if (!placesOf(tx, theirs).some((each) => overlaps(each, place))) return false;
+  const isOwn = other.serviceAnnotations?.name === serviceName(slot.service);
+  const isAlone = place.reach === 'server' && writesAlone(tx, slot.service, place);
+  if (tx.get('node', other.nodeId)?.status?.state !== NodeStatus_State.READY) {
+    // Its host may only be cut off. A task of another service has run beside this slot before, unless the slot is new there.
+    if (!isAlone || hasStoppedWriting(tx, other) || (!isOwn && holds(tx, slot, place))) return false;
+  }
+  if (!(isOwn && isAlone) && ![slot, theirs].some((each) => isExclusive(tx, each.service, place))) return false;
   const isGone = !service || other.desiredState === TaskState.REMOVE;
-  if (!isGone && !isSameSlot(slot, other) && !conflictOf(slot, theirs)) return false;
-  return placesOf(tx, theirs).some((each) => overlaps(each, place));
+  return isGone || isSameSlot(slot, other) || conflictOf(slot, theirs) !== undefined;
 }

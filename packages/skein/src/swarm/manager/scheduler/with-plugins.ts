@@ -8,7 +8,7 @@ import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../b
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { failoverLabel, isWrittenOff } from '../failover.ts';
+import { explainLostWriter, isWrittenOff } from '../failover.ts';
 import { isOnNode, isOutdated, isWanted, setDesiredState } from '../tasks.ts';
 import { Need, nodeName, Role } from '../volumes/claims.ts';
 import { mountsOf, policyOf, slotSpecOf } from '../volumes/data.ts';
@@ -20,6 +20,7 @@ import {
   explainConflict,
   holds,
   isGuarded,
+  isSpread,
   writerOf,
 } from '../writers/rivals.ts';
 import { type Choice, chooseExcept } from './choose.ts';
@@ -65,14 +66,15 @@ export class PluginPlacement {
     const bothWrite = own.role === Role.WRITER && role === Role.WRITER;
     // A writer that the file has declared once keeps its volume through restarts.
     const isKept = writerOf(slot).declaration && holds(tx, slot, { volume, reach: 'plugin' });
-    const conflict = bothWrite && !isKept && conflictOn(tx, slot, { service: theirs, slot: other.slot });
+    const areSpread = [mine, theirs].every((service) => isSpread(service, { reach: 'plugin' }));
+    const conflict = bothWrite && !isKept && !areSpread && conflictOn(tx, slot, { service: theirs, slot: other.slot });
     if (conflict) return void this.#writers.push({ other, volume, conflict });
-    const isSpread = [mine, theirs].every((service) => policyOf(tx, service) === 'follow');
+    const follow = [mine, theirs].every((service) => policyOf(tx, service) === 'follow');
     const isLeaving = bothWrite && !isWanted(other);
-    if (isLeaving && (!isSpread || isGuarded(tx, mine, { reach: 'plugin' })))
+    if (isLeaving && (!follow || isGuarded(tx, mine, { reach: 'plugin' })))
       return void this.#writers.push({ other, volume });
-    if (isSpread) return;
-    const why = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow`;
+    if (follow) return;
+    const why = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow, unless one is a database`;
     for (const { id } of tx.list('node')) if (id !== other.nodeId && !this.barred.has(id)) this.barred.set(id, why);
   }
 
@@ -95,7 +97,7 @@ export class PluginPlacement {
       if (service && isOwn(other) && isOutdated(tx, service, other)) setDesiredState(tx, other.id, TaskState.SHUTDOWN);
     if (tx.get('node', first.other.nodeId)?.status?.state !== NodeStatus_State.DOWN)
       return `waiting for ${writer} on ${node} to stop, and to unmount volume ${first.volume}`;
-    return `${node} is down, and ${writer} may still write to volume ${first.volume} there: if that host is off, drain or remove it, or set ${failoverLabel}`;
+    return explainLostWriter(tx, first.other, `volume ${first.volume}`);
   }
 
   /** @returns the list with the plugins that the spec does not name. Otherwise a node could create a local volume instead. */

@@ -3,7 +3,7 @@ import { isRetired, type VolumeIdentity } from '../../../base/containers/volume-
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory, NodeVolume, VolumeOrder } from '../../rpc/index.ts';
-import { checkCopy } from '../../spec/index.ts';
+import { checkCopy, isSharedStorage } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode } from '../tasks.ts';
 import { anonymousClaims } from './adoption.ts';
@@ -105,7 +105,9 @@ function withoutFalseAlarm(claim: VolumeClaim, nodeId: string, inventory: Invent
 /** Adds what earlier releases did not store, and what only the node knows. */
 function withDetails(tx: ReadTransaction, claim: VolumeClaim, copy: NodeVolume | undefined): VolumeClaim {
   const userId = claim.userId || (tx.findByName('service', claim.service)?.id ?? unknownUser);
-  return changed(claim, { userId, ...(copy && { kind: kinds[copy.kind], plugin: copy.plugin ?? '' }) });
+  if (!copy) return changed(claim, { userId });
+  const isScratch = copy.kind === 'free' && !copy.plugin && !isSharedStorage(copy.options.type ?? '');
+  return changed(claim, { userId, kind: kinds[copy.kind], plugin: copy.plugin ?? '', isScratch });
 }
 
 /** Only a plain volume on a node of 0.4.0 or later has an identity to compare. */

@@ -255,13 +255,14 @@ test('with follow, a task whose volumes are on two nodes waits while both could 
   }
 });
 
-test('replicas and a reader that fail over to one node get the same new volume', async () => {
+test('a replica and a reader that fail over to one node get the same new volume, but no second writer', async () => {
   await using swarm = await Swarm.with({ policy: 'follow', replicas: 2 });
   await swarm.deploy(withVolumes('reader', ['data'], { policy: 'follow', mount: { readOnly: true } }));
   swarm.setActive('n3');
   await swarm.pass(restartTicks);
-  assert.deepEqual([swarm.ps(), swarm.ps('reader')], ['n3 RUNNING\nn3 RUNNING', 'n3 RUNNING']);
-  assert.deepEqual(await swarm.ls(), ['data n1 left', 'data n2 left', 'data n3 current']);
+  assert.match(swarm.ps(), /^n3 RUNNING\nPENDING volume data on host-n3 belongs to db.1/);
+  assert.equal(swarm.ps('reader'), 'n3 RUNNING');
+  assert.deepEqual(await swarm.ls(), ['data n1 left', 'data n2 current', 'data n3 current']);
 });
 
 test('a copy has one writer, unless services ask to share it', async () => {

@@ -27,7 +27,7 @@ export function placesOf(tx: ReadTransaction, slot: SlotSpec): DataPlace[] {
   return mountsOf(slot.spec).flatMap((mount) => {
     const volume = mount.readOnly ? undefined : nameOf(mount, slot);
     if (volume === undefined) return [];
-    if (mount.type === Mount_Type.BIND) return ofBind(volume, mount.target) ?? [];
+    if (mount.type === Mount_Type.BIND) return ofBind(tx, volume, mount.target);
     return (mount.type === Mount_Type.VOLUME && ofVolume(tx, slot, mount, volume)) || [];
   });
 }
@@ -37,9 +37,17 @@ const nameOf = (mount: Mount, slot: SlotSpec): string | undefined =>
   sourceOf(mount, slot) ??
   (/\.Node/.test(mount.source) && !/\.(Task|Service)/.test(mount.source) ? mount.source : undefined);
 
-function ofBind(source: string, target: string): DataPlace | undefined {
-  if (isSystemPath(source) || socketOrSettings.test(source) || logs.test(target)) return undefined;
-  return { volume: source, reach: 'node', path: asDirectory(source) };
+/** Only a node knows that a path or an external volume is on a server. A new slot has no claim yet, so any slot's counts. */
+const isOnServer = (tx: ReadTransaction, volume: string): boolean =>
+  claimsIn(tx)
+    .ofVolume(volume)
+    .some((claim) => isCurrent(claim) && claim.kind === Kind.FREE && !claim.plugin && !claim.isScratch);
+
+/** Another node may have the same path on its own disk. */
+function ofBind(tx: ReadTransaction, source: string, target: string): DataPlace[] {
+  if (isSystemPath(source) || socketOrSettings.test(source) || logs.test(target)) return [];
+  const reaches = isOnServer(tx, source) ? (['node', 'server'] as const) : (['node'] as const);
+  return reaches.map((reach) => ({ volume: source, reach, path: asDirectory(source) }));
 }
 
 function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: string): DataPlace | undefined {
@@ -54,8 +62,11 @@ function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: str
     const scope = scopeOf(tx, plugin);
     return scope && { volume, reach: scope === 'global' && !volume.includes('{{') ? 'plugin' : 'node' };
   }
-  if (isSharedStorage(type))
-    return { volume, reach: 'server', path: asDirectory(`${/addr=([^,]*)/.exec(o)?.[1] ?? ''}${device}`) };
+  if (isSharedStorage(type)) {
+    const exported = sourceOf({ ...mount, source: device }, slot) ?? device;
+    return { volume, reach: 'server', path: asDirectory(`${/addr=([^,]*)/.exec(o)?.[1] ?? ''}${exported}`) };
+  }
+  if ((claim?.kind ?? Kind.FREE) === Kind.FREE && isOnServer(tx, volume)) return { volume, reach: 'server' };
   if ((claim?.kind ?? kindOf(tx, mount)) === Kind.FREE) return undefined;
   return { volume, reach: 'node', ...(device.startsWith('/') && { path: asDirectory(device) }) };
 }

@@ -10,6 +10,7 @@ import { createdMs, isOnNode, isWanted } from '../tasks.ts';
 import { claimsIn, describeVolume, isCurrent, Kind, nodeName, slotName } from '../volumes/claims.ts';
 import { mountsOf, policyOf, type SlotSpec, serviceName } from '../volumes/data.ts';
 import { type DataPlace, overlaps, placesOf } from './places.ts';
+import { hadAlone } from './record.ts';
 import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './rule.ts';
 
 const stackLabel = 'com.docker.stack.namespace';
@@ -77,13 +78,32 @@ export function writerOf({ service, slot }: Slot): Writer {
   return { ...read, slot, isSurplus };
 }
 
+/** `share` keeps the users of a global plugin's volume on one node, so only the label `follow` lets several nodes write to it. */
+export const isSpread = (service: Service, { reach }: Pick<DataPlace, 'reach'>): boolean =>
+  reach === 'plugin' && writerOf({ service, slot: 1n }).wish === 'follow';
+
+/** @returns whether only one slot of the service may write to a copy, whatever its file and the swarm's default say. */
+export const staysAlone = (tx: ReadTransaction, service: Service, place: DataPlace): boolean =>
+  !asksToShare(writerOf({ service, slot: 1n })) && !isSpread(service, place) && hadAlone(tx, service, place);
+
 /** @returns whether the service is guarded for this form of data. Without a file's record, Skein cannot know who may use a server. */
 export function isGuarded(tx: ReadTransaction, service: Service, { reach }: Pick<DataPlace, 'reach'>): boolean {
   const writer = writerOf({ service, slot: 1n });
-  if (asksToShare(writer)) return false;
+  if (asksToShare(writer) || isSpread(service, { reach })) return false;
   if (writer.declaration) return true;
   return reach !== 'server' && policyOf(tx, service) === 'wait';
 }
+
+/** @returns whether each task of the service is meant to be the only one that writes to its copy. */
+export function writesAlone(tx: ReadTransaction, service: Service, place: DataPlace): boolean {
+  const writer = writerOf({ service, slot: 1n });
+  const { mode } = service.spec ?? {};
+  const replicas = writer.declaration?.replicas ?? (mode?.case === 'replicated' ? Number(mode.value.replicas) : 1);
+  return !asksToShare(writer) && (replicas <= 1 || staysAlone(tx, service, place));
+}
+
+export const isExclusive = (tx: ReadTransaction, service: Service, place: DataPlace): boolean =>
+  isGuarded(tx, service, place) || staysAlone(tx, service, place);
 
 /** For plain volumes and those of global plugins, which `wait` guards. @returns why the slots cannot both write. */
 export function conflictOn(tx: ReadTransaction, arriving: Slot, present: Slot): Conflict | undefined {
@@ -104,7 +124,7 @@ export function conflictOf(slot: Slot, other: Slot): Conflict | undefined {
 /** @returns whether a slot's old task has to stop before its new one starts, also with `start-first`. */
 export const stopsFirst = (tx: ReadTransaction, slot: SlotSpec, volume: string): boolean =>
   policyOf(tx, slot.service) === 'wait' ||
-  placesOf(tx, slot).some((place) => place.volume === volume && isGuarded(tx, slot.service, place));
+  placesOf(tx, slot).some((place) => place.volume === volume && isExclusive(tx, slot.service, place));
 
 /** @param where such as `volume data on node1`. @returns the text for a task that waits. */
 export const explainConflict = (where: string, { objection, arriving, present }: Conflict): string =>
@@ -154,16 +174,27 @@ export function holds(tx: ReadTransaction, { service, slot }: Slot, place: DataP
 
 export function rivalsOf(tx: ReadTransaction, slot: SlotSpec, holders: readonly Holder[]): Rival[] {
   const places = placesOf(tx, slot);
+  const lone = places.filter((place) => staysAlone(tx, slot.service, place));
   return (places.length === 0 ? [] : holders).flatMap((holder) => {
     // The slot's service may have a spec that is not stored yet.
     const service = holder.service.id === slot.service.id ? slot.service : holder.service;
-    const conflict = conflictOf(slot, { service, slot: holder.slot });
-    const held = conflict ? placesOf(tx, holder) : [];
-    const place = places.find((own) => held.some((each) => overlaps(own, each)));
-    if (!conflict || !place) return [];
-    const isEnforced =
-      conflict.objection !== 'twin' && [slot.service, service].some((each) => isGuarded(tx, each, place));
-    return { ...conflict, nodeId: holder.nodeId, place, isEnforced };
+    const other = { service, slot: holder.slot };
+    const conflict = conflictOf(slot, other);
+    const isFellow = service === slot.service && holder.slot !== slot.slot;
+    const held = conflict || (isFellow && lone.length > 0) ? placesOf(tx, holder) : [];
+    const { nodeId } = holder;
+    return places
+      .filter((own) => held.some((each) => overlaps(own, each)))
+      .flatMap((place): Rival | [] => {
+        if (isFellow && lone.includes(place)) {
+          const [arriving, present] = [writerOf(slot), writerOf(other)];
+          return { objection: 'raised', arriving, present, nodeId, place, isEnforced: true };
+        }
+        const both = [slot.service, service];
+        if (!conflict || both.every((each) => isSpread(each, place))) return [];
+        const isEnforced = conflict.objection !== 'twin' && both.some((each) => isGuarded(tx, each, place));
+        return { ...conflict, nodeId, place, isEnforced };
+      });
   });
 }
 
@@ -171,7 +202,7 @@ export function rivalsOf(tx: ReadTransaction, slot: SlotSpec, holders: readonly 
 export function barredByWriters(tx: ReadTransaction, slot: SlotSpec | undefined): Map<string, string> {
   if (!slot || placesOf(tx, slot).length === 0) return new Map();
   const mayObject = (service: Service): boolean =>
-    [slot.service, service].some((each) => isGuarded(tx, each, { reach: 'node' }));
+    service.id === slot.service.id || [slot.service, service].some((each) => isGuarded(tx, each, { reach: 'node' }));
   return barredBy(tx, slot, rivalsOf(tx, slot, holdersOf(tx, tx.list('service').filter(mayObject))));
 }
 
@@ -180,7 +211,7 @@ export function barredBy(tx: ReadTransaction, slot: SlotSpec, rivals: readonly R
   const barred = new Map<string, string>();
   for (const rival of rivals) {
     const { place, nodeId, objection, isEnforced } = rival;
-    if (!isEnforced || barred.has(nodeId) || holds(tx, slot, place, nodeId)) continue;
+    if (!isEnforced || (place.reach === 'node' && barred.has(nodeId)) || holds(tx, slot, place, nodeId)) continue;
     const isEverywhere =
       place.reach !== 'node' || (['successor', 'renamed'].includes(objection) && !holds(tx, slot, place));
     const why = explainConflict(whereIs(tx, rival), rival);

@@ -26,6 +26,7 @@ export interface Writer {
 
 /**
  * - `alone`: a label asks for one writer
+ * - `raised`: the service has had this data alone, and has more replicas now
  * - `surplus`: the file has fewer replicas
  * - `successor`: the file no longer has the present writer, as after a renaming
  * - `leftover`: the file no longer has the arriving one
@@ -33,12 +34,12 @@ export interface Writer {
  * - `twin`: a stack without a record runs one program under two names. That may be meant, so it only gets a warning
  * - `renamed`: in such a stack, the deployment that has created the arriving service has left the present one out
  */
-export type Objection = 'alone' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin' | 'renamed';
+export type Objection = 'alone' | 'raised' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin' | 'renamed';
 
 /** The services of one deployment are written within this time of each other. Two with one program are rare, and suspect sooner. */
 const deploymentMs = { sameProgram: 3_000, any: 60_000 } as const;
 
-export const asksToShare = ({ wish }: Writer): boolean => wish === 'share' || wish === 'follow';
+export const asksToShare = ({ wish }: Writer): boolean => wish === 'share';
 
 interface Pair {
   readonly arriving: Writer;
@@ -104,12 +105,14 @@ const newerOf = (a: Declaration | undefined, b: Declaration | undefined): Declar
 
 /** @returns what the user can do about an objection. */
 export function remedyFor(objection: Objection, arriving: Writer, present: Writer): string {
+  const fewer = `lower the replicas of ${arriving.service} again`;
   const first: Record<Objection, string> = {
     alone: 'use another name or node',
-    surplus: `raise the replicas of ${arriving.service} in its file and deploy that`,
+    raised: fewer,
+    surplus: fewer,
     successor: `the file no longer declares that writer, so deploy with --prune, or run "skein service rm ${present.service}"`,
-    leftover: `the file no longer declares ${arriving.service}, so remove it, or add it to the file again`,
-    renamed: `if ${arriving.service} has replaced that service, deploy with --prune, or run "skein service rm ${present.service}". If the file has both, deploy it again`,
+    leftover: `the file no longer declares ${arriving.service}, so remove it`,
+    renamed: `if ${arriving.service} has replaced that service, deploy with --prune, or run "skein service rm ${present.service}". If the file has both, and they are not two databases, deploy it again`,
     twin: 'if one has replaced the other, remove the old one',
     undeclared: 'use another name or node, or mount it read-only',
   };
@@ -121,5 +124,5 @@ export function wayToShare(writers: readonly Writer[]): string {
   const lacking = writers.filter((writer) => !asksToShare(writer));
   const names = [...new Set(lacking.map(({ service }) => service))].join(' and ');
   const place = lacking.some(({ stack }) => stack !== '') ? ' in deploy.labels' : '';
-  return `give ${names} the label ${skeinLabels.volumes.key}=share${place}`;
+  return `give ${names} the label ${skeinLabels.volumes.key}=share${place}. A database must never get that label`;
 }

@@ -18,7 +18,7 @@ import {
   type Holder,
   holdersOf,
   holds,
-  isGuarded,
+  isExclusive,
   type Rival,
   rivalsOf,
   whereIs,
@@ -35,7 +35,7 @@ export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined)
   const slot = { service, slot: 1n, spec: spec.task };
   const places = placesOf(tx, slot);
   const tied = dataOf(tx, slot).find(({ role }) => role === Role.WRITER);
-  const guarded = places.find((place) => isGuarded(tx, service, place));
+  const guarded = places.find((place) => isExclusive(tx, service, place));
   const exclusive = guarded ?? (policyOf(tx, service) === 'wait' ? tied : undefined);
   if (exclusive)
     return `WARNING: despite start-first, the old task of ${serviceName(service)} stops first, because ${describeVolume(exclusive.volume)} has one writer: to let both write, ${wayToShare([writerOf(slot)])}`;

@@ -110,8 +110,9 @@ async function play(form: Form, way: (typeof ways)[keyof typeof ways], seed: num
     history.push(`${action} ${name}`);
     await actions[action]?.(name);
   }
-  // Nothing is left waiting once the user has removed the others, and deployed the file.
+  // Nothing is left waiting once the user has removed the others, and deployed the file with single replicas.
   for (const name of names()) if (!name.startsWith('shop_')) cluster.control.removeService(cluster.id(name));
+  file = Object.fromEntries(Object.keys(file).map((key) => [key, 1]));
   deploy(file, true);
   cluster.stops = () => true;
   cluster.settle();

@@ -5,8 +5,9 @@ import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb
 import { serviceSpec, setImage } from '../testing/cluster.ts';
 import { MovingCluster } from '../testing/moving-cluster.ts';
 import { constrain, containerOf, label, withVolumes } from '../testing/volume-specs.ts';
-import { type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
+import { type Deployment, type Form, forms, startFirst, WritingCluster } from '../testing/writing-cluster.ts';
 import { caseCounts } from '../volumes/cases.ts';
+import { changeClaims, Kind, Need, writeClaims } from '../volumes/claims.ts';
 import { writersQuestion } from './rule.ts';
 
 const compose = { compose: true };
@@ -21,8 +22,8 @@ function overlapsIn(cluster: WritingCluster): number[] {
 }
 
 for (const [name, form] of Object.entries<Form>(forms)) {
-  test(`${name}: a replica beyond the file waits, the command says why, and both remedies work`, async () => {
-    for (const remedy of [{ replicas: 2 }, { replicas: 1, policy: 'share' }]) {
+  test(`${name}: a replica beyond the file waits, the command says why, and the label lets it write`, async () => {
+    for (const replicas of [1, 2]) {
       await using cluster = new WritingCluster(form);
       assert.equal(cluster.deploy({ db: 1 }, compose), '');
       cluster.settle();
@@ -31,15 +32,59 @@ for (const [name, form] of Object.entries<Form>(forms)) {
       assert.deepEqual([running, warning], [['shop_db.1'], `WARNING: shop_db.2 has to wait: ${waiting}`]);
       assert.match(
         waiting,
-        /belongs to shop_db.1, .*raise the replicas of shop_db in its file .*=share in deploy.labels$/,
+        /belongs to shop_db.1, .*: lower the replicas .*=share in deploy.labels. A database must never get that label$/,
       );
       const [first] = cluster.running();
-      assert.equal(
-        cluster.deploy({ db: remedy.replicas }, { ...compose, ...remedy }) + cluster.scale('shop_db', 2),
-        '',
-      );
+      assert.equal(cluster.deploy({ db: replicas }, { ...compose, policy: 'share' }) + cluster.scale('shop_db', 2), '');
       assert.deepEqual([cluster.settle(), cluster.findings()], [runs('shop_db.1', 'shop_db.2'), []]);
       assert.ok(cluster.running().some(({ id }) => id === first?.id));
+    }
+  });
+
+  test(`${name}: no way of raising the replicas adds a writer to data that a service has had alone`, async () => {
+    const ways: Record<string, Deployment> = {
+      compose,
+      stack: {},
+      "Docker's client": { records: false },
+      '--compose of 0.4.0': { compose: true, records: false },
+      ...(form !== forms['a global plugin'] && { follow: { policy: 'follow', records: false } }),
+    };
+    for (const [wayName, way] of Object.entries(ways)) {
+      await using cluster = new WritingCluster(form);
+      const overlaps = overlapsIn(cluster);
+      const remove = () => cluster.control.removeService(cluster.id('shop_db'));
+      const steps = {
+        first: () => cluster.deploy({ db: 1 }, way),
+        file: () => assert.match(cluster.deploy({ db: 2 }, way), /has to wait: .* A database must never get/),
+        lower: () => cluster.deploy({ db: 1 }, way),
+        rollback: () => cluster.rollBack('shop_db'),
+        'new leader': () => cluster.restartLoops(),
+        'from zero': () => [cluster.scale('shop_db', 0), cluster.settle(), cluster.scale('shop_db', 2)],
+        'after stack rm': () => [remove(), cluster.settle(), cluster.deploy({ db: 3 }, way)],
+        'under a new name': () =>
+          form.source('shop_db') === form.source('shop_pg') && [remove(), cluster.deploy({ pg: 2 }, way)],
+      };
+      for (const [stepName, step] of Object.entries(steps)) {
+        await step();
+        assert.deepEqual([cluster.settle().running.length, Math.max(...overlaps)], [1, 0], `${wayName}: ${stepName}`);
+      }
+    }
+  });
+
+  test(`${name}: replicas that have written together from the start can grow, shrink and return`, async () => {
+    await using cluster = new WritingCluster(form);
+    const steps = [
+      [2, () => cluster.deploy({ web: 2, cron: 1 }, compose)],
+      [3, () => cluster.deploy({ web: 3, cron: 1 }, compose)],
+      [1, () => cluster.scale('shop_web', 1)],
+      [3, () => cluster.scale('shop_web', 3)],
+      [0, () => cluster.services.map(({ id }) => cluster.control.removeService(id))],
+      [3, () => cluster.deploy({ web: 3 }, compose)],
+    ] as const;
+    for (const [replicas, step] of steps) {
+      step();
+      const { running, waiting } = cluster.settle();
+      assert.deepEqual([running.filter((slot) => slot.includes('web')).length, waiting], [replicas, '']);
     }
   });
 
@@ -109,10 +154,7 @@ test('a service that has left the file keeps running through restarts, but does 
     assert.match(cluster.findings().join(), /^shop_db.1 shop_tool.1 .*: the file no longer declares/);
     cluster.scale('shop_tool', 0);
     cluster.settle();
-    assert.match(
-      cluster.scale('shop_tool', 1),
-      /has to wait: .* no longer declares shop_tool, so remove it, or add it/,
-    );
+    assert.match(cluster.scale('shop_tool', 1), /has to wait: .* no longer declares shop_tool, so remove it/);
     assert.deepEqual(cluster.settle().running, ['shop_db.1']);
     cluster.deploy({ db: 1, tool: 1 });
     assert.deepEqual(cluster.settle(), runs('shop_db.1', 'shop_tool.1'));
@@ -130,7 +172,7 @@ test('outside of stacks, a path has one writer unless the swarm follows. Writers
   cluster.control.volumes.setDefault('wait');
   assert.equal(update(cluster, 'db'), '');
   assert.deepEqual(cluster.settle(), runs('db.1', 'db.2'));
-  assert.match(cluster.scale('db', 3), /^WARNING: db.3 has to wait: .* give db the label skein.volumes=share$/);
+  assert.match(cluster.scale('db', 3), /^WARNING: db.3 has to wait: .* give db the label skein.volumes=share\./);
   assert.deepEqual(cluster.settle().running, ['db.1', 'db.2']);
   cluster.change('db', label('skein.volumes', 'share'));
   assert.deepEqual([cluster.settle(), cluster.findings()], [runs('db.1', 'db.2', 'db.3'), []]);
@@ -167,7 +209,7 @@ test("a service with another image waits, too, if a later deployment of Docker's
   cluster.deploy({ db: 1 }, { records: false });
   cluster.run(120_000, 1_000);
   cluster.deploy({ vectors: 1 }, { records: false, change: (spec) => setImage(spec, 'pgvector') });
-  assert.match(cluster.settle().waiting, /belongs to shop_db.1.* If the file has both, deploy it again/);
+  assert.match(cluster.settle().waiting, /belongs to shop_db.1.* If the file has both, .* deploy it again/);
   cluster.deploy({ db: 1 }, { records: false });
   assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 2]);
 });
@@ -240,17 +282,31 @@ test('a single file, and a volume of each node, have one writer', async () => {
   }
 });
 
-test('a task on NFS fails over, and without a record any number of tasks use it', async () => {
-  await using cluster = new WritingCluster(forms.NFS, ['n1', 'n2']);
-  cluster.deploy({ db: 1 });
+test('after the user has removed the volume, a new deployment may have several replicas', async () => {
+  await using cluster = new WritingCluster(forms['a named volume']);
+  cluster.deploy({ web: 1 });
   cluster.settle();
-  const nodeId = cluster.running()[0]?.nodeId ?? '';
-  cluster.changeNode(nodeId, (node) => {
-    Object.assign(node.status ?? {}, { state: NodeStatus_State.DOWN });
-  });
-  assert.deepEqual(cluster.settle(), runs('shop_db.1'));
-  assert.notEqual(cluster.running()[0]?.nodeId, nodeId);
+  cluster.store.update((tx) => changeClaims(tx, (claim) => ({ ...claim, data: 'first', need: Need.EXISTING })));
+  cluster.settle();
+  cluster.control.removeService(cluster.id('shop_web'));
+  cluster.settle();
+  cluster.store.update((tx) => writeClaims(tx, []));
+  assert.equal(cluster.deploy({ web: 2 }), '');
+  assert.deepEqual(cluster.settle(), runs('shop_web.1', 'shop_web.2'));
+});
 
+test('a path or an external volume that its node finds on a server gets no second writer on another node', async () => {
+  for (const form of [forms['a bind mount'], forms['a named volume']]) {
+    await using cluster = new WritingCluster(form, ['n1', 'n2']);
+    cluster.deploy({ db: 1 }, { records: false });
+    cluster.settle();
+    cluster.store.update((tx) => changeClaims(tx, (claim) => ({ ...claim, kind: Kind.FREE })));
+    cluster.scale('shop_db', 2);
+    assert.deepEqual(cluster.settle().running, ['shop_db.1']);
+  }
+});
+
+test('without a record, any number of tasks begin on NFS', async () => {
   await using other = new WritingCluster(forms.NFS);
   assert.equal(other.deploy({ web: 2 }, { records: false }), '');
   assert.deepEqual([other.settle(), other.findings()], [runs('shop_web.1', 'shop_web.2'), []]);
