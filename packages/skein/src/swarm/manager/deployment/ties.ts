@@ -64,7 +64,7 @@ function tiesOfSlot(tx: ReadTransaction, slot: SlotSpec, inventories: Inventorie
     text: describeVolume(volume),
   }));
   const ofFiles = bindsOf(slot)
-    .filter((path) => isOnOneNode(tx, slot, inventories, path))
+    .filter((path) => !data.includes(path) && isOnOneNode(tx, slot, inventories, path))
     .map((lonePath) => ({ text: describeVolume(lonePath), lonePath }));
   return [...ofData, ...(keepsAnonymous(slot.service) ? [anonymous] : []), ...ofOthers, ...ofFiles];
 }

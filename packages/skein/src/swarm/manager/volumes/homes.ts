@@ -2,11 +2,11 @@
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isOnNode, satisfiesPlacement } from '../tasks.ts';
+import { isJob, isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
 import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeList, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
-import { bindsOf, dataOf, type SlotSpec, serviceName, shares, stillWrites, ties } from './data.ts';
+import { bindsOf, dataOf, mountsOf, type SlotSpec, serviceName, shares, stillWrites, ties } from './data.ts';
 import { fellowWriters, nodesOfFellows, sharedWith } from './fellows.ts';
 import { explainSeveral, type Host, hostsOf } from './guests.ts';
 import { isSlot, nodesOfFormerName, type PlacedWith, type User, usersOf } from './users.ts';
@@ -31,8 +31,8 @@ export function volumesOf(tx: ReadTransaction, slot: SlotSpec): string[] {
   const claims = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot);
   const hasNode = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
   // A project's files are often on one node only. Elsewhere the task would fail, and its new volumes would keep it there.
-  const paths = shares(slot.service) ? bindsOf(slot) : [];
-  return hasNode ? own : [...new Set([...own, ...sharedWith(tx, slot.service), ...paths])];
+  const paths = isJob(slot.service) || (shares(slot.service) && !hasNode) ? bindsOf(slot) : [];
+  return [...new Set([...own, ...(hasNode ? [] : sharedWith(tx, slot.service)), ...paths])];
 }
 
 export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume: string): Home | undefined {
@@ -154,7 +154,7 @@ const homeOfNewSlot = decision<Heritage, Omit<Home, 'volume'>[]>(
   askUser,
 );
 
-/** A sharing slot goes to a directory that has files, and never to a node that would create it in its place. */
+/** A slot goes to a directory that has files. A sharing one never goes to a node that would create it in its place. */
 function ofPath(
   tx: ReadTransaction,
   slot: SlotSpec,
@@ -167,13 +167,19 @@ function ofPath(
   if (nodesWhere('shared').length > 0) return [];
   const former = nodesOfFormerName(tx, slot, users).filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (former.length > 0) return [{ volume, nodeIds: former, origin: 'known' }];
-  if (!shares(slot.service)) return [];
+  const [filled, missing] = [nodesWhere('filled'), nodesWhere('missing')];
+  // A job that reads an empty directory would succeed. A program of the host may have written the files.
+  const isRead = isJob(slot.service) && !mountsOf(slot.spec).some((each) => each.source === volume && !each.readOnly);
+  const open = filled.filter((id) => !breaksConstraints(tx.get('node', id), slot));
+  if (isRead && open.length > 0) return [{ volume, nodeIds: open, origin: 'found' }];
+  // Replicas that each write their own files, such as logs, stay spread.
+  const unused = open.filter((id) => !users.some(({ nodeId }) => nodeId === id));
+  if (!shares(slot.service)) return unused.length > 0 ? [{ volume, nodeIds: unused, origin: 'preferred' }] : [];
   const fellows = users.filter(
     (user) => sharedWith(tx, slot.service).includes(volume) && ties(tx, user.kind, slot.service),
   );
   const known = [...new Set(fellows.map(idOf))].filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (known.length > 0) return [{ volume, nodeIds: known, origin: 'known' }];
-  const [filled, missing] = [nodesWhere('filled'), nodesWhere('missing')];
   // The node of the slot's last task may be the only one with the files, and cannot tell while it is down.
   const lost = tx
     .tasksByService(slot.service.id)

@@ -96,6 +96,13 @@ test('a job finds the files of a service that was scaled to zero or removed', as
   }
 });
 
+test('jobs and new writers go to the files that a program of the host has written', async () => {
+  await using swarm = await withDatabase('data');
+  await swarm.deploy(reader('backup', ['/srv/db'], asJob));
+  await swarm.deploy(writer('files', ['/srv/db']));
+  assert.deepEqual([where(swarm, 'backup'), where(swarm, 'files')], [['n2'], ['n2']]);
+});
+
 test('a reader keeps to the files on the nodes that its constraints name, but a job does not', async () => {
   await using swarm = await withDatabase('/srv/db');
   swarm.putPath('/srv/db', ['n3']);
