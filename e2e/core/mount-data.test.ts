@@ -45,7 +45,10 @@ test('mounts find their data', { timeout: 400_000, concurrency: true }, async (c
       for (const name of ['one', 'each']) {
         await inTask(name, 'echo rows >/data/f; touch /tmp/lock');
         await sh(`skein service update -q --env-add V=2 ${name}`);
-        assert.equal(await inTask(name, 'echo $V; cat /data/f; ls /tmp; sleep 0.3; uniq /data/log | wc -l'), '2\nrows\n2');
+        assert.equal(
+          await inTask(name, 'echo $V; cat /data/f; ls /tmp; sleep 0.3; uniq /data/log | wc -l'),
+          '2\nrows\n2',
+        );
       }
       await sh('skein service scale -d one=0; skein service update -q --force --replicas 1 one');
       assert.equal(await inTask('one', 'cat /data/f'), 'rows');

@@ -75,7 +75,7 @@ export const skeinLabels = {
     page: volumesPage,
     values: ['follow', 'wait', 'share'],
     effect:
-      "What a task does if the node of its volumes cannot run it. The default is the swarm's, and `share` with `--compose`. Global services reject it",
+      "What a task does if the node of its volumes cannot run it. The default is the swarm's, and `share` with `--compose`. Global services take only `follow`",
     applies: 'to new tasks, and restarts none',
   },
   volumesWith: {

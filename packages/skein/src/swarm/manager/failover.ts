@@ -14,6 +14,7 @@ import { unmetNeed } from './needs.ts';
 import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
 import { nodeName, slotName } from './volumes/claims.ts';
 import { dataOf, hasData, policyOf, slotSpecOf } from './volumes/data.ts';
+import { hasOnlyUnnamedData } from './volumes/leaving.ts';
 import { writesToPlugin } from './volumes/plugins.ts';
 import { placesOf } from './writers/places.ts';
 import { writesAlone } from './writers/rivals.ts';
@@ -78,7 +79,8 @@ export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): 
 
 /** @returns whether the task would go to another node if its own were lost. */
 export function everFailsOver(tx: ReadTransaction, service: Service, task: Task): boolean {
-  const waitsForData = dataOf(tx, { service, slot: task.slot, spec: task.spec }).length > 0;
+  const slot = { service, slot: task.slot, spec: task.spec };
+  const waitsForData = dataOf(tx, slot).length > 0 && !hasOnlyUnnamedData(tx, slot);
   return failoverOf(service, task) !== 'never' && (!waitsForData || policyOf(tx, service) === 'follow');
 }
 

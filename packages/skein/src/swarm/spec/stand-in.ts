@@ -36,6 +36,11 @@ export function judgeMount({ volume, isReadOnly, local, holders }: Facts): strin
     const text = `no manager has said whether another node has the data of ${what} (${holders})`;
     return isStandIn ? new SkeinError('Unavailable', `${text}: try again, or ${create} to get an empty one`) : [text];
   }
+  if (holders.isHere && isStandIn && !isPath)
+    return new SkeinError(
+      'Conflict',
+      `${what} is missing on this node, although a service has its data here: mount its disk, or ${create} to get an empty one`,
+    );
   if (holders.elsewhere.length === 0) return [];
   const nodes = holders.elsewhere.join(', ');
   if (holders.isHere && local !== 'missing')

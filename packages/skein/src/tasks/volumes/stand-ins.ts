@@ -2,9 +2,9 @@
 import * as z from 'zod';
 import { isSystemPath } from '../../base/host/system-path.ts';
 import { ifCode, SkeinError } from '../../base/index.ts';
-import { anonymousLabel, ifDeadMount, isDockerPath, userFiles } from '../../runtime/container/index.ts';
+import { anonymousLabel, fileSystemOf, ifDeadMount, isDockerPath, userFiles } from '../../runtime/container/index.ts';
 import type { MountSpec, Volume, Volumes } from '../../runtime/container/types.ts';
-import { judgeMount, type LocalCopy, volumeKind } from '../../swarm/spec/index.ts';
+import { isSharedStorage, judgeMount, type LocalCopy, volumeKind } from '../../swarm/spec/index.ts';
 import { firstAnswer, type NeedsOptions } from '../ask-managers.ts';
 
 const question = 'data-nodes';
@@ -61,7 +61,8 @@ export class StandIns {
       const found = await userFiles.find(source, patienceMs);
       // Otherwise the container gets Docker's error.
       if (!found) return BindOptions?.CreateMountpoint ? 'missing' : undefined;
-      return found.isDirectory && (await userFiles.isEmpty(source, patienceMs)) ? 'prepared' : undefined;
+      if (!found.isDirectory || isSharedStorage(await fileSystemOf(source))) return undefined;
+      return (await userFiles.isEmpty(source, patienceMs)) ? 'prepared' : undefined;
     }
     const { Name: driver = '', Options = {} } = VolumeOptions?.DriverConfig ?? {};
     if (Type !== 'volume' || !['', 'local'].includes(driver)) return undefined;

@@ -45,6 +45,7 @@ import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { serviceNeeding } from '../volumes/needs.ts';
 import { checkRemoval, serviceNeedingCopy } from '../volumes/removal.ts';
+import { rollCallObstacle } from '../volumes/roll-call.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { nodesOf, whereIs } from '../volumes/whereabouts.ts';
 import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
@@ -115,13 +116,13 @@ export class VolumeControl implements VolumeRequests {
   }
 
   async holders(volume: string, askerId: string, signal: AbortSignal): Promise<Holders> {
-    const sources = (inventories?: Inventories) =>
-      this.#store.view((tx) => whereIs(tx, { volume, isBrief: true, inventories }));
+    const sources = (inventories?: Inventories) => this.#store.view((tx) => whereIs(tx, { volume, inventories }));
+    const unheard = isPath(volume) ? undefined : this.#store.view((tx) => rollCallObstacle(tx, volume));
+    if (unheard) throw new SkeinError('Unavailable', unheard);
     const suspected = sources();
-    const others = nodesOf(suspected).filter((id) => id !== askerId);
     const paths = suspected.map((source) => source.volume).filter(isPath);
     // The user may have removed or emptied the copies that the store knows.
-    const { inventories } = await this.#ask(signal, { on: ({ id }) => others.includes(id), paths });
+    const { inventories } = await this.#ask(signal, { on: ({ id }) => nodesOf(suspected).includes(id), paths });
     const nodeIds = nodesOf(sources(inventories));
     const elsewhere = nodeIds.filter((id) => id !== askerId).map((id) => this.#store.view((tx) => nodeName(tx, id)));
     return { isHere: nodeIds.includes(askerId), elsewhere: elsewhere.sort() };

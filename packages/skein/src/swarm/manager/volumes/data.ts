@@ -8,10 +8,9 @@ import { hasPlugin, scopePlugin, type VolumeScope } from '../../../base/swarmkit
 import { type Service, type Task, TaskSchema, type VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
-import { cacheLabel, type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
+import { cacheLabel, isSharedStorage, type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { expandTemplate } from '../../template/index.ts';
-import { isJob } from '../tasks.ts';
 import { claimsIn, isCurrent, Kind, kinds, Role } from './claims.ts';
 import { contains, holdsData, writtenAround } from './paths.ts';
 
@@ -114,18 +113,20 @@ function kindOnNodes(
   if (mount.type === Mount_Type.BIND) return isWrittenByOthers(tx, slot, volume) ? Kind.MOUNTED : undefined;
   // Only the user knows that files are disposable.
   if (mount.type !== Mount_Type.VOLUME || mount.volumeOptions?.labels[cacheLabel] === 'true') return undefined;
-  const prefix = `${stackOf(slot.service)}_`;
-  const isOfStack = (claim: VolumeClaim): boolean =>
-    isCurrent(claim) && claim.kind !== Kind.FREE && claim.service.startsWith(prefix);
-  const kind = known ?? claimsIn(tx).ofVolume(volume).find(isOfStack)?.kind;
-  return kind === Kind.FREE ? undefined : kind;
+  const isOnDisk = (claim: VolumeClaim): boolean => isCurrent(claim) && claim.kind !== Kind.FREE;
+  const kind = known ?? (pluginIn(mount) ? undefined : claimsIn(tx).ofVolume(volume).find(isOnDisk)?.kind);
+  // The claim lets the node say whether it has used the options.
+  return kind ?? (namesServer(mount) ? Kind.FREE : undefined);
 }
 
-/** A path that a slot only reads is data if a service writes there. A job also reads what a removed one has left. */
+export const namesServer = (mount: Mount): boolean =>
+  !pluginIn(mount) && isSharedStorage(mount.volumeOptions?.driverConfig?.options.type ?? '');
+
+/** A path that a slot only reads is data if a service has written there. */
 const isWrittenByOthers = (tx: ReadTransaction, { service }: SlotSpec, path: string): boolean =>
   !isSystemPath(path) &&
   writtenAround(claimsIn(tx), path).some(
-    (claim) => claim.service !== serviceName(service) && countsFor(tx, claim, path, isJob(service)),
+    (claim) => claim.service !== serviceName(service) && countsFor(tx, claim, path),
   );
 
 /** @returns whether the claim's service still writes to that volume or path. */
@@ -135,18 +136,17 @@ export function stillWrites(tx: ReadTransaction, claim: Pick<VolumeClaim, 'servi
   return mountsOf(slot?.spec).some((mount) => slot && !mount.readOnly && sourceOf(mount, slot) === claim.volume);
 }
 
-/** @param isBrief a job or a container asks. @returns whether a claim on a path concerns a mount of `path`. */
+/** @returns whether a claim on a path concerns a mount of `path`. */
 export function countsFor(
   tx: ReadTransaction,
   claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>,
   path: string,
-  isBrief: boolean,
 ): boolean {
   const mounts = mountsOf(tx.findByName('service', claim.service)?.spec?.task);
   const target = mounts.find(({ source }) => source === claim.volume)?.target ?? '';
   if (!holdsData(claim.volume, target)) return false;
   // The claims on paths never end, so they must not bind every reader of a parent such as /srv.
-  return stillWrites(tx, claim) || (isBrief && contains(claim.volume, path));
+  return stillWrites(tx, claim) || contains(claim.volume, path);
 }
 
 /** Many swarms mount shared storage at the same path of each host, so paths only tie the services that wait. */

@@ -6,7 +6,7 @@ import { isJob, satisfiesPlacement } from '../tasks.ts';
 import { hasRun } from './adoption.ts';
 import { claimsIn, describeVolume, isCurrent, isPath, Kind, nodeList, Role } from './claims.ts';
 import type { Inventories } from './copies.ts';
-import { dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
+import { dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName, stillWrites } from './data.ts';
 import { contains } from './paths.ts';
 import type { PlacedWith } from './users.ts';
 import { nodesOf, type Source, whereIs } from './whereabouts.ts';
@@ -28,7 +28,7 @@ export function hostsOf(
   const { service } = slot;
   return dataOf(tx, slot).flatMap(({ volume, role }) => {
     if (role === Role.WRITER) return [];
-    const sources = whereIs(tx, { volume, asker: service, isBrief: isJob(service), inventories, placed });
+    const sources = whereIs(tx, { volume, asker: service, inventories, placed });
     return (sources.length > 0 && hostAmong(tx, slot, volume, sources, inventories)) || [];
   });
 }
@@ -50,11 +50,13 @@ function hostAmong(
   const holders = nodesOf(sources);
   const allowed = tx.list('node').flatMap((node) => (satisfiesPlacement(node, spec) ? node.id : []));
   const open = holders.filter((id) => allowed.includes(id));
-  // Its constraints ask for other hosts' files, such as certificates that the user copies there. A backup must not read those.
+  // The user may copy files to other hosts, such as certificates. A backup must not read those.
   const isBackup = isJob(service) && sources.some((source) => contains(source.volume, volume));
-  if (isPath(volume) && open.length === 0 && !isBackup) {
+  if (isPath(volume) && !isBackup) {
     const filled = allowed.filter((id) => !['missing', 'empty'].includes(inventories?.get(id)?.paths?.[volume] ?? ''));
-    if (filled.length > 0) return at(own && filled.includes(own.nodeId) ? [own.nodeId] : filled);
+    const isFree = open.length === 0 || !sources.some((source) => stillWrites(tx, source));
+    if (isFree && own && filled.includes(own.nodeId)) return at([own.nodeId]);
+    if (open.length === 0 && filled.length > 0) return at(filled);
   }
   if (holders.length === 1) return at(holders);
   if (allowed.length === 1 && open.length === 1) return at(open);
@@ -82,7 +84,7 @@ function absentOn(tx: ReadTransaction, service: Service, nodeId: string): Omit<H
     .filter((mount) => kindOf(tx, mount) === Kind.LOCAL && (mount.readOnly || isJob(service)))
     .map(({ source: volume }) => ({
       volume,
-      nodeIds: nodesOf(whereIs(tx, { volume, asker: service, isBrief: isJob(service) })),
+      nodeIds: nodesOf(whereIs(tx, { volume, asker: service })),
     }))
     .find(({ nodeIds }) => nodeIds.length > 0 && !nodeIds.includes(nodeId));
 }

@@ -9,6 +9,7 @@ import { type Copy, copiesOf, type Inventories } from './copies.ts';
 import { bindsOf, dataOf, mountsOf, type SlotSpec, serviceName, shares, stillWrites, ties } from './data.ts';
 import { fellowWriters, nodesOfFellows, sharedWith } from './fellows.ts';
 import { explainSeveral, type Host, hostsOf } from './guests.ts';
+import { nodesWithServer, onServers } from './servers.ts';
 import { isSlot, nodesOfFormerName, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
@@ -20,9 +21,10 @@ export interface Home {
    * - `own`: the slot has used it
    * - `known`: other slots have
    * - `found`: only the nodes know of it
+   * - `server`: the nodes have mounted it from shared storage
    * - `preferred`: the slot loses nothing elsewhere, for example because the copy is empty
    */
-  readonly origin: Host['origin'] | 'own' | 'known' | 'found' | 'preferred';
+  readonly origin: Host['origin'] | 'own' | 'known' | 'found' | 'server' | 'preferred';
 }
 
 /** @returns the volumes and paths that decide about a slot's node. */
@@ -32,7 +34,7 @@ export function volumesOf(tx: ReadTransaction, slot: SlotSpec): string[] {
   const hasNode = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
   // A project's files are often on one node only. Elsewhere the task would fail, and its new volumes would keep it there.
   const paths = isJob(slot.service) || (shares(slot.service) && !hasNode) ? bindsOf(slot) : [];
-  return [...new Set([...own, ...(hasNode ? [] : sharedWith(tx, slot.service)), ...paths])];
+  return [...new Set([...own, ...(hasNode ? [] : sharedWith(tx, slot.service)), ...paths, ...onServers(tx, slot)])];
 }
 
 export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume: string): Home | undefined {
@@ -59,9 +61,10 @@ export function homesOf(
       // Two tasks of a slot that fail over at once go to the same new copy.
       const twin = placed(volume).find((user) => isSlot(user, slot) && isFailingOver(tx, user, volume));
       if (twin) return { volume, nodeIds: [twin.nodeId], origin: 'own' as const };
-      // A path that the slot now only reads holds no data of its own.
-      const isRead = isPath(volume) && !dataOf(tx, slot).some((datum) => datum.volume === volume);
-      const own = isRead ? undefined : ownHome(tx, slot, volume);
+      // A path that the slot now only reads holds no data of its own, and a server ties it to no node.
+      const own = dataOf(tx, slot).some((datum) => datum.volume === volume) ? ownHome(tx, slot, volume) : undefined;
+      const nodeIds = own ? undefined : nodesWithServer(tx, slot, volume, inventories);
+      if (nodeIds) return { volume, nodeIds, origin: 'server' as const };
       return own ?? (isPath(volume) ? ofPath : inherited)(tx, slot, volume, inventories, users());
     }),
   ];
@@ -173,7 +176,7 @@ function ofPath(
   const open = filled.filter((id) => !breaksConstraints(tx.get('node', id), slot));
   if (isRead && open.length > 0) return [{ volume, nodeIds: open, origin: 'found' }];
   // Replicas that each write their own files, such as logs, stay spread.
-  const unused = open.filter((id) => !users.some(({ nodeId }) => nodeId === id));
+  const unused = open.filter((id) => !users.some((user) => user.nodeId === id && stillWrites(tx, { ...user, volume })));
   if (!shares(slot.service)) return unused.length > 0 ? [{ volume, nodeIds: unused, origin: 'preferred' }] : [];
   const fellows = users.filter(
     (user) => sharedWith(tx, slot.service).includes(volume) && ties(tx, user.kind, slot.service),

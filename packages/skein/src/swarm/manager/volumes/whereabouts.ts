@@ -8,6 +8,7 @@ import { claimsIn, isCurrent, isOrdered, isPath, isStale, Kind, Role } from './c
 import { copyIn, type Inventories, wasRemoved } from './copies.ts';
 import { countsFor, kindOf, mountsOf, serviceName, stillWrites } from './data.ts';
 import { writtenAround } from './paths.ts';
+import { isOfServer } from './servers.ts';
 import type { PlacedWith } from './users.ts';
 
 /** A copy that a slot writes or has written. For a path, `volume` may be a parent or a child of the one that is mounted. */
@@ -18,8 +19,6 @@ export interface Question {
   readonly volume: string;
   /** The service that mounts it. A standalone container has none. */
   readonly asker?: Service;
-  /** A job or a container asks. */
-  readonly isBrief: boolean;
   /** The answers of the nodes that were asked. For the others, the claims count. */
   readonly inventories?: Inventories | undefined;
   readonly placed?: PlacedWith;
@@ -46,23 +45,25 @@ const sourcesOf = decision<Facts, readonly Source[]>(
   () => [],
 );
 
-/** @returns the copies that have the data. There are none for shared storage, or if only the asker has written it. */
+/** @returns the copies that have the data. There are none if only the asker has written it. */
 export function whereIs(tx: ReadTransaction, question: Question): readonly Source[] {
-  const { volume, asker, isBrief, inventories = new Map(), placed = () => [] } = question;
+  const { volume, asker, inventories = new Map(), placed = () => [] } = question;
   const claims = claimsIn(tx);
   const concerns = (source: Source): boolean =>
-    source.service !== (asker && serviceName(asker)) &&
-    (!isPath(volume) || countsFor(tx, source, volume, isBrief)) &&
-    !isShared(inventories, source);
-  const claimed = (isPath(volume) ? writtenAround(claims, volume) : claims.ofVolume(volume))
-    .filter((claim) => isCurrent(claim) && claim.kind !== Kind.FREE && claim.role !== Role.READER)
-    .filter((claim) => concerns(claim) && !isStale(claims, claim.volume, claim.nodeId));
+    source.service !== (asker && serviceName(asker)) && (!isPath(volume) || countsFor(tx, source, volume));
+  const isValid = (claim: VolumeClaim): boolean =>
+    isCurrent(claim) && claim.role !== Role.READER && concerns(claim) && !isStale(claims, claim.volume, claim.nodeId);
+  const known = [...new Set([...claims.ofVolume(volume), ...(isPath(volume) ? writtenAround(claims, volume) : [])])];
+  const valid = known.filter((claim) => isValid(claim) && (claim.kind !== Kind.FREE || isOfServer(claim)));
+  // A task finds shared storage on any node that has mounted it. A container only asks if its node has not.
+  const isOnlyOnServer = valid.every((claim) => isOfServer(claim) || isShared(inventories, claim));
+  const claimed = asker && isOnlyOnServer ? [] : valid;
   const isWriting = (source: Source): boolean => source.role === Role.WRITER && isPresent(tx, source);
   return sourcesOf({
     writing: [...claimed.filter(isWriting), ...ofGlobalServices(tx, volume).filter(concerns)],
     starting: placed(volume)
       .map((user) => ({ ...user, volume }))
-      .filter((source) => concerns(source) && isWriting(source)),
+      .filter((source) => concerns(source) && isWriting(source) && !isShared(inventories, source)),
     written: claimed.filter((claim) => mayHaveFiles(tx, inventories, claim)),
   });
 }
@@ -75,12 +76,12 @@ function isShared(inventories: Inventories, { nodeId, volume }: Source): boolean
   return inventory?.paths?.[volume] === 'shared' || copyIn(inventory, volume)?.kind === 'free';
 }
 
-/** @returns whether the slot exists, and still writes the volume. */
+/** A service that is scaled to zero keeps its slots. @returns whether the slot exists, and still writes the volume. */
 function isPresent(tx: ReadTransaction, source: Source): boolean {
   const service = tx.findByName('service', source.service);
   if (!service || !stillWrites(tx, source)) return false;
   const tasks = tx.tasksByService(service.id).filter(({ desiredState }) => desiredState !== TaskState.REMOVE);
-  return tasks.some(({ slot }) => slot === source.slot);
+  return tasks.length === 0 || tasks.some(({ slot }) => slot === source.slot);
 }
 
 /** Silence is not emptiness, and neither is a missing disk. */

@@ -1,11 +1,11 @@
 /** Where a slot writes, whatever the form of its data. */
-import { posix } from 'node:path';
-import { isSystemPath } from '../../../base/host/system-path.ts';
 import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import { cacheLabel, isSharedStorage } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { claimsIn, isCurrent, Kind } from '../volumes/claims.ts';
 import { kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, serviceName, sourceOf } from '../volumes/data.ts';
+import { asDirectory, holdsData } from '../volumes/paths.ts';
+import { isOnServer } from '../volumes/servers.ts';
 
 export interface DataPlace {
   /** The volume's name, or the source of a bind mount. */
@@ -15,12 +15,6 @@ export interface DataPlace {
   /** The directory, device or export that holds the data, with a slash at its end. Several volumes may lead there. */
   readonly path?: string;
 }
-
-/** Users often bind these without `:ro`. Any other file may be a database, as with SQLite. */
-const socketOrSettings = /\.(sock|socket|conf|cfg|cnf|ini|toml|ya?ml)$/;
-const logs = /^\/var\/log(\/|$)/;
-
-const asDirectory = (path: string): string => posix.normalize(`${path}/`);
 
 export function placesOf(tx: ReadTransaction, slot: SlotSpec): DataPlace[] {
   if (slot.service.spec?.mode.case !== 'replicated') return [];
@@ -37,15 +31,9 @@ const nameOf = (mount: Mount, slot: SlotSpec): string | undefined =>
   sourceOf(mount, slot) ??
   (/\.Node/.test(mount.source) && !/\.(Task|Service)/.test(mount.source) ? mount.source : undefined);
 
-/** Only a node knows that a path or an external volume is on a server. A new slot has no claim yet, so any slot's counts. */
-const isOnServer = (tx: ReadTransaction, volume: string): boolean =>
-  claimsIn(tx)
-    .ofVolume(volume)
-    .some((claim) => isCurrent(claim) && claim.kind === Kind.FREE && !claim.plugin && !claim.isScratch);
-
 /** Another node may have the same path on its own disk. */
 function ofBind(tx: ReadTransaction, source: string, target: string): DataPlace[] {
-  if (isSystemPath(source) || socketOrSettings.test(source) || logs.test(target)) return [];
+  if (!holdsData(source, target)) return [];
   const reaches = isOnServer(tx, source) ? (['node', 'server'] as const) : (['node'] as const);
   return reaches.map((reach) => ({ volume: source, reach, path: asDirectory(source) }));
 }
@@ -62,6 +50,8 @@ function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: str
     const scope = scopeOf(tx, plugin);
     return scope && { volume, reach: scope === 'global' && !volume.includes('{{') ? 'plugin' : 'node' };
   }
+  // A volume keeps the options that it was created with.
+  if (claim?.kind === Kind.LOCAL && claim.data !== '') return { volume, reach: 'node' };
   if (isSharedStorage(type)) {
     const exported = sourceOf({ ...mount, source: device }, slot) ?? device;
     return { volume, reach: 'server', path: asDirectory(`${/addr=([^,]*)/.exec(o)?.[1] ?? ''}${exported}`) };

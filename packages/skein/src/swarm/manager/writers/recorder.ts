@@ -49,7 +49,8 @@ function record(tx: WriteTransaction): void {
   for (const service of tx.list('service'))
     for (const { place, isAlone } of usesOf(tx, service)) {
       const name = serviceName(service);
-      const data = writtenClaims(tx, name, place).find((claim) => claim.kind === Kind.LOCAL && isSettled(claim))?.data;
+      const claims = keyOf(place) === place.volume ? writtenClaims(tx, name, place) : [];
+      const data = claims.find((claim) => claim.kind === Kind.LOCAL && isSettled(claim))?.data;
       const entry = create(DataWriterSchema, { service: name, place: keyOf(place), data: data ?? '', isAlone });
       const known = entries.get(idOf(entry));
       if (known?.isAlone !== isAlone || (known.data === '' && data)) entries.set(idOf(entry), entry);
