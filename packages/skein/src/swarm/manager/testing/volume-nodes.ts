@@ -6,6 +6,7 @@ import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { partOf } from '../../../base/testing.ts';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { admit, arrivedAs, checkSource, mayOverwrite, type Step, wasMovedAway } from '../../spec/index.ts';
+import { isPath } from '../volumes/claims.ts';
 
 type CopyOrder = Parameters<NodeVolumes['copy']>[0];
 type Order = Parameters<NodeVolumes['order']>[1];
@@ -13,11 +14,14 @@ type Order = Parameters<NodeVolumes['order']>[1];
 type Pause = (point: string) => Promise<void>;
 
 const pauseMs = 100;
+export const nfsOptions: Record<string, string> = { type: 'nfs', device: ':/export' };
 
 export interface FakeVolume {
   writes: number[];
   /** The label of a volume that stands for an anonymous one. */
   slot?: string;
+  /** It is on a server. The copies of all nodes then have the same `writes`. */
+  isShared?: true;
   /** The move that has installed it. */
   arrival?: string;
   identity?: VolumeIdentity | undefined;
@@ -26,6 +30,7 @@ export interface FakeVolume {
 }
 
 export interface FakeDisk {
+  /** A name that begins with a slash is a directory of the host. */
   readonly volumes: Map<string, FakeVolume>;
   /** By move and volume. */
   readonly arrivals: Map<string, Map<string, FakeVolume & { isComplete: boolean }>>;
@@ -33,6 +38,12 @@ export interface FakeDisk {
 }
 
 export const emptyDisk = (): FakeDisk => ({ volumes: new Map(), arrivals: new Map(), removals: [] });
+
+function stateOfPath(copy: FakeVolume | undefined): NonNullable<Inventory['paths']>[string] {
+  if (!copy) return 'missing';
+  if (copy.isShared) return 'shared';
+  return copy.writes.length > 0 ? 'filled' : 'empty';
+}
 
 export class FakeNode {
   disk = emptyDisk();
@@ -52,18 +63,19 @@ export class FakeNode {
   }
 
   /** Does to the volumes what a step of the task does. @returns why the task has to wait. */
-  admit(task: Task, step: Step): string | undefined {
+  admit(task: Task, step: Step, newCopy = (): FakeVolume => ({ writes: [] })): string | undefined {
     for (const expected of task.expectedVolumes) {
       if (this.missing.has(expected.volume))
         return `volume ${expected.volume} on this node is missing: mount its disk, or start without data after "skein volume assign --empty ${expected.volume} NODE"`;
       const copy = this.volumes.get(expected.volume);
+      // Only plain volumes have an identity.
+      if (isPath(expected.volume) || copy?.isShared) continue;
       const admission = admit(task, expected, this.factsOf(expected.volume), step, newObjectId());
       if ('refusal' in admission) return admission.refusal;
       if (admission.change === 'set aside') this.setAside(expected.volume);
       else if (copy && admission.change) copy.identity = admission.change;
     }
-    for (const { volume } of task.expectedVolumes)
-      if (!this.volumes.has(volume)) this.volumes.set(volume, { writes: [] });
+    for (const { volume } of task.expectedVolumes) if (!this.volumes.has(volume)) this.volumes.set(volume, newCopy());
     return undefined;
   }
 
@@ -126,7 +138,7 @@ export class FakeNodes {
   /** The rounds that managers have ordered. */
   readonly rounds: CopyOrder[] = [];
   readonly api = partOf<NodeVolumes>({
-    list: (nodeId, signal) => this.#list(nodeId, signal),
+    list: (nodeId, signal, _measure, more) => this.#list(nodeId, signal, more?.paths),
     copy: (order, signal, progress) => this.#copy(order, signal, progress),
     order: (nodeId, order, signal) => this.#order(nodeId, order, signal),
   });
@@ -157,26 +169,27 @@ export class FakeNodes {
     for (const { node } of this.#calls) node.abort(new SkeinError('Unavailable', 'the connection broke'));
   }
 
-  async #list(nodeId: string, signal: AbortSignal): Promise<Inventory> {
+  async #list(nodeId: string, signal: AbortSignal, asked: readonly string[] = []): Promise<Inventory> {
     const node = this.#reach(nodeId);
     const missingDisks = Object.fromEntries([...node.missing].map((name) => [name, 'Its files were on a disk']));
     const volumes = [...node.volumes]
-      .filter(([name]) => !node.missing.has(name))
-      .map(([name, { writes, identity, slot }]) => ({
+      .filter(([name]) => !node.missing.has(name) && !isPath(name))
+      .map(([name, { writes, identity, slot, isShared }]) => ({
         slot,
         name,
-        kind: 'local' as const,
-        options: {},
-        isEmpty: writes.length === 0,
+        kind: isShared ? ('free' as const) : ('local' as const),
+        options: isShared ? nfsOptions : {},
+        isEmpty: !isShared && writes.length === 0,
         users: node.users(name).map((task) => ({ name: task, task })),
         bytes: writes.length,
         identity,
       }));
     const [arrivals, removals] = [[...node.arrivals.keys()], [...node.disk.removals]];
+    const paths = Object.fromEntries(asked.map((path) => [path, stateOfPath(node.volumes.get(path))]));
     const copies = volumes.flatMap(({ name }) => node.volumes.get(name) ?? []);
     await delay(this.#clock, this.listMs, signal);
     this.onList(copies);
-    return { volumes, arrivals, removals, missingDisks, freeBytes: 1e12, hasRsync: true };
+    return { volumes, arrivals, removals, missingDisks, paths, freeBytes: 1e12, hasRsync: true };
   }
 
   #copy(order: CopyOrder, signal: AbortSignal, progress: (bytes: number) => void): Promise<void> {

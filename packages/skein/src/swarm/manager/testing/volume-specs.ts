@@ -7,7 +7,7 @@ import { serviceSpec } from './cluster.ts';
 
 export type Change = (spec: ServiceSpec) => void;
 export interface Options {
-  policy?: string;
+  policy?: string | undefined;
   replicas?: number;
   mount?: Omit<MessageInitShape<typeof MountSchema>, '$typeName'>;
   change?: Change | undefined;

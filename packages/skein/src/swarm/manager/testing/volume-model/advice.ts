@@ -9,6 +9,7 @@ export interface Hands {
   /** Only with `Empty` does the user mean to give up data. */
   assign(request: { Volume: string; From: string; Node: string; Empty: boolean }, task: Task): void;
   move(volume: string, nodeId: string): void;
+  constrain(task: Task, ...constraints: string[]): void;
   /** @returns the node whose copy has the task's newest data. */
   compare(task: Task, volume: string): string | undefined;
 }
@@ -33,6 +34,11 @@ const remedies: readonly (readonly [RegExp, Follow])[] = [
         : choose(hands, task, { volume: Volume, from: From }),
   ],
   [/: compare them .* "skein volume assign --from (?<from>\S+) (?<volume>\S+) NODE"/, choose],
+  [
+    /different files on host-(?<node>\w+).*: choose one node with the constraint/,
+    (hands, task, { node = '' }) => hands.constrain(task, `node.id==${node}`),
+  ],
+  [/: change its constraints/, (hands, task) => hands.constrain(task)],
   [/: choose one with "skein volume assign (?<volume>\S+) NODE"/, choose],
   [/^volume (?<volume>\S+) on this node .*: see "skein volume ls --cluster", and choose/, choose],
   [
@@ -40,7 +46,7 @@ const remedies: readonly (readonly [RegExp, Follow])[] = [
     (hands, task, words) => hands.repair(words.from ?? task.nodeId, task) || choose(hands, task, words),
   ],
   [
-    /^volume \S+ is on host-(?<node>\w+), .*: let \S+ run the task/,
+    /^(volume|path) \S+ is on host-(?<node>\w+), .*: let \S+ run the task/,
     (hands, task, { node = '' }) => hands.repair(node, task),
   ],
   [/^volume (?<volume>\S+) is on host-(?<from>\w+), which was removed.*: use a copy on another node/, choose],

@@ -10,6 +10,7 @@ import { moveOf } from '../../volumes/claims.ts';
 import type { TestCluster } from '../cluster.ts';
 import type { FakeNodes, FakeVolume } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
+import { imageVolumeOf } from './forms.ts';
 import type { Excuse, Tally } from './tally.ts';
 
 export interface World extends Pick<TestCluster, 'store' | 'failures' | 'clock'> {
@@ -22,7 +23,10 @@ export interface World extends Pick<TestCluster, 'store' | 'failures' | 'clock'>
 }
 
 export const slotOf = ({ serviceAnnotations, slot }: Task): string => `${serviceAnnotations?.name}.${slot}`;
-export const volumesOf = ({ spec }: Task): string[] => containerOf(spec).mounts.map(({ source }) => source);
+export function volumesOf(task: Task): string[] {
+  const sources = containerOf(task.spec).mounts.map(({ source }) => source);
+  return sources.length > 0 ? sources : [imageVolumeOf(task)];
+}
 export const writes = (task: Task): boolean => !task.jobIteration && !containerOf(task.spec).mounts[0]?.readOnly;
 
 export interface Write {
@@ -36,13 +40,16 @@ export interface Write {
 
 /** The facts at the moment when a task got its node. */
 interface Placement {
+  readonly task: Task;
   /** Its slot and node. */
   readonly home: string;
   /** The number of the last write until then. */
   readonly writes: number;
   /** Each volume had its data on a node that could run the task. */
   readonly couldStay: boolean;
-  /** The last write of its slot to each volume. */
+  /** The host of that data was off, or removed. */
+  readonly isLost: boolean;
+  /** The last write of its slot to each volume. For a guest, those of its hosts. */
   readonly owed: readonly Write[];
 }
 
@@ -57,9 +64,8 @@ export class Causes {
   readonly #all: readonly Write[];
   readonly #owed: (task: Task) => Write[];
   readonly #placements = new Map<string, Placement>();
-  /** Tasks that have told the user of their new volume, and the nodes of the writers. */
+  /** Tasks that have told the user of their new volume. */
   readonly #remarked = new Set<string>();
-  readonly #newHomes = new Set<string>();
   /** The tasks that were placed before the last restore. */
   #forgotten = new Set<string>();
   /** The copies whose nodes have listed them since the last restore. */
@@ -107,9 +113,12 @@ export class Causes {
   /** @returns why the task need not find the write, if it does not. */
   excuse(task: Task, policy: string | undefined, last: Write): Excuse | undefined {
     const placement = this.#placementOf(task);
-    const isElsewhere = !writes(task) && last.task.nodeId !== task.nodeId;
-    if (isElsewhere && (last.number > placement.writes || this.#newHomes.has(task.nodeId))) return 'overtaken';
-    if (policy === 'follow' && this.#isFailover(task)) return 'failover';
+    const isOfImage = containerOf(task.spec).mounts.length === 0;
+    if (isOfImage && placement.owed.length === 0 && last.task.id !== task.id) return 'firstStart';
+    const hasOnlyImageVolume = policy === 'default' && isOfImage;
+    if ((policy === 'follow' || hasOnlyImageVolume) && this.#isFailover(task, hasOnlyImageVolume)) return 'failover';
+    const isWithWriter = !writes(task) && this.#placements.values().some((each) => this.#hasFailedOverTo(each, task));
+    if (policy === 'follow' && isWithWriter) return 'failover';
     // Its container writes until it has stopped.
     const wasRunning = this.#all.slice(0, this.#takenAlong.get(last.slot) ?? 0).some((each) => each.task === last.task);
     if (wasRunning) return 'takenAlong';
@@ -119,37 +128,52 @@ export class Causes {
   }
 
   /** An update may replace the task that has failed over before it starts. Its successor goes to the same node. */
-  #isFailover(task: Task): boolean {
-    return [...this.#placements].some(([key, { home, couldStay, writes: before }]) => {
+  #isFailover(task: Task, needsLoss: boolean): boolean {
+    const isStillAway = !this.#placementOf(task).couldStay;
+    return [...this.#placements].some(([key, { home, couldStay, isLost, writes: before }]) => {
       const hasWritten = this.#all.slice(before).some((each) => homeOf(each.task) === home);
-      const isMeant = key === keyOf(task) || (writes(task) && home === homeOf(task) && !hasWritten);
-      return isMeant && !couldStay && this.#remarked.has(key);
+      const isMeant = key === keyOf(task) || (home === homeOf(task) && (writes(task) ? !hasWritten : isStillAway));
+      return isMeant && (needsLoss ? isLost : !couldStay) && this.#remarked.has(key);
     });
+  }
+
+  #hasFailedOverTo({ task, couldStay }: Placement, guest: Task): boolean {
+    return writes(task) && task.nodeId === guest.nodeId && !couldStay && this.#remarked.has(keyOf(task));
   }
 
   #noticeTask(task: Task, before: Task | undefined): void {
     if (task.nodeId === '') return;
     if (before?.nodeId === '') this.#placements.set(keyOf(task), this.#place(task));
-    if (!task.status?.err.startsWith(newVolume)) return;
-    this.#remarked.add(keyOf(task));
-    if (writes(task)) this.#newHomes.add(task.nodeId);
+    if (task.status?.err.startsWith(newVolume)) this.#remarked.add(keyOf(task));
   }
 
   #place(task: Task): Placement {
     const owed = this.#owed(task);
-    for (const last of owed.filter((each) => this.#forgotten.has(keyOf(each.task)))) {
-      const holders = this.#holders(last).filter(([, copy]) => !isRetired(copy?.identity));
-      if (holders.some(([, copy]) => copy?.identity && this.#heard.has(copy))) continue;
-      if (!holders.some(([id, copy]) => this.#canTell(id, last.volume, copy))) this.#missed.add(last);
-    }
+    for (const last of owed) if (this.isOutOfReach(last)) this.#missed.add(last);
     return {
+      task,
       home: homeOf(task),
       writes: this.#all.length,
       owed,
+      isLost: owed.every((last) => this.#holders(last).some(([id]) => !this.#world.isUp(id))),
       couldStay: volumesOf(task).every((name) =>
         owed.some((last) => last.volume === name && this.#isAtHand(last, task)),
       ),
     };
+  }
+
+  /** @returns whether a restored store has forgotten the write, and no manager can hear of it. */
+  isOutOfReach(last: Write): boolean {
+    const holders = this.#holders(last).filter(([, copy]) => !isRetired(copy?.identity));
+    return (
+      this.#forgotten.has(keyOf(last.task)) &&
+      !holders.some(([id, copy]) => (copy?.identity && this.#heard.has(copy)) || this.#canTell(id, last.volume, copy))
+    );
+  }
+
+  /** @returns the last writes when the task got its node. */
+  owedTo(task: Task): readonly Write[] {
+    return this.#placementOf(task).owed;
   }
 
   /** @returns whether the managers can learn of a copy by waiting for its node, or for its disk. */

@@ -14,14 +14,16 @@ import {
   UpdateConfig_UpdateOrder,
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
+import { judgeMount, type LocalCopy } from '../../../spec/index.ts';
 import { isAlive, isWanted, stateOf } from '../../tasks.ts';
-import { claimsIn, isCurrent, isLegal, isUnderWay, movesIn, Phase, State } from '../../volumes/claims.ts';
+import { claimsIn, isCurrent, isLegal, isPath, isUnderWay, movesIn, Phase, State } from '../../volumes/claims.ts';
 import { isPrunable } from '../../volumes/needs.ts';
 import { setImage } from '../cluster.ts';
 import { emptyDisk, type FakeDisk, type FakeVolume } from '../volume-nodes.ts';
 import { constrain, taskOf, withVolumes } from '../volume-specs.ts';
 import { followAdvice, type Hands } from './advice.ts';
 import { slotOf, writes } from './causes.ts';
+import { askForNfs, type Form, forms, imageVolumeOf } from './forms.ts';
 import type { Tally } from './tally.ts';
 import { nodeIds, World } from './world.ts';
 
@@ -35,14 +37,18 @@ const themes: readonly (readonly string[])[] = [
   [],
   ['restore', 'deploy', 'drain', 'activate', 'scale', 'assign', 'remove the service'],
   ['restore', 'back up', 'power off', 'boot', 'assign', 'remove or join the node'],
+  ['run the job', 'deploy', 'docker run', 'scale', 'remove the service'],
   ['move', 'boot', 'power off', 'rm --node', 'rm what is stale', 'prune', 'snapshot the disk'],
 ];
 const themeWeight = 10;
 
 export class History {
   readonly #world: World;
-  readonly #policy: string;
-  readonly #volumes: string[];
+  readonly #policy: string | undefined;
+  readonly #form: Form;
+  /** An image's volume has a new name in each service. */
+  #volumes: readonly string[];
+  #wantsNfs = false;
   readonly #backups: (() => Promise<void>)[] = [];
   /** The user's choices of copies that the store holds. Each tells the ledger of itself. */
   #decisions: readonly (() => void)[] = [];
@@ -77,8 +83,14 @@ export class History {
 
   private constructor(world: World) {
     this.#world = world;
-    this.#policy = this.#pick(['wait', 'wait', 'follow', 'share']);
-    this.#volumes = this.#pick([['data'], ['data'], ['data', 'log']]);
+    this.#form = this.#pick(forms);
+    this.#volumes = this.#form.sources;
+    // With `follow`, the user says that a path or an export is the same on all nodes, or does not matter.
+    const mayFollow = !this.#form.isShared && !this.#volumes.some(isPath);
+    this.#policy = this.#pick([undefined, undefined, 'wait', 'share', ...(mayFollow ? ['follow'] : [])]);
+    for (const name of this.#form.isShared ? this.#volumes : [])
+      for (const id of nodeIds.filter((each) => each === 'n2' || world.draw(2) === 0))
+        world.nodes.get(id).volumes.set(name, { writes: world.exported, isShared: true });
     world.store.watch((events) => {
       const illegal = world.store.view(claimsIn).all.find((claim) => !isLegal(claim));
       if (illegal)
@@ -97,7 +109,7 @@ export class History {
   async #play(): Promise<void> {
     const world = this.#world;
     await world.restartLoops();
-    world.note(`${this.#policy}, ${this.#volumes}`);
+    world.note(`${this.#policy}, ${this.#form.name} ${this.#volumes}`);
     if (world.draw(3) === 0) this.#toggleNode('n3');
     if (world.draw(4) === 0) this.#backUp();
     this.#deploy('db');
@@ -107,9 +119,11 @@ export class History {
     for (const id of nodeIds) this.#snapshot(id);
     if (world.draw(2) === 0 && !this.#hasNode('n3')) this.#toggleNode('n3');
     const theme = this.#pick(themes);
-    const actions = Object.entries(this.#actions()).flatMap(([name, [weight, act]]) =>
-      Array.from({ length: weight + (theme.includes(name) ? themeWeight : 0) }, () => ({ name, act })),
-    );
+    const actions = Object.entries(this.#actions())
+      .filter(([name]) => this.#form.actions?.includes(name) ?? name !== 'ask for NFS')
+      .flatMap(([name, [weight, act]]) =>
+        Array.from({ length: weight + (theme.includes(name) ? themeWeight : 0) }, () => ({ name, act })),
+      );
     for (let step = 0; step < steps; step++) {
       const { name, act } = this.#pick(actions);
       const node = this.#pick(nodeIds);
@@ -167,7 +181,8 @@ export class History {
       prune: [2, (node) => this.#prune(holder(node))],
       'copy files by hand': [1, (node) => this.#copyByHand(volume(), node)],
       constrain: [1, (node) => this.#change(this.#pick(['db', 'other']), constrain(`node.id!=${node}`))],
-      'docker run': [1, (node) => this.#runContainer(node, volume())],
+      'docker run': [2, (node) => this.#runContainer(node, volume())],
+      'ask for NFS': [8, () => this.#askForNfs()],
     };
   }
 
@@ -182,7 +197,11 @@ export class History {
   #deploy(name: string): void {
     if (this.#service(name)) return;
     const isGuest = name === 'job' || name === 'reader';
-    const spec = withVolumes(name, this.#volumes, { policy: this.#policy, mount: { readOnly: isGuest } });
+    const { sources, isShared } = this.#form;
+    // No other service can name an image's volume, and Skein cannot know who may use a server.
+    if (name !== 'db' && (sources.length === 0 || (!isGuest && (isShared || this.#wantsNfs)))) return;
+    const spec = withVolumes(name, [...sources], { policy: this.#policy, mount: { readOnly: isGuest } });
+    if (this.#wantsNfs) askForNfs(spec);
     if (name === 'other' && this.#world.draw(3) === 0) constrain(`node.id!=${this.#pick(nodeIds)}`)(spec);
     const order = this.#pick([UpdateConfig_UpdateOrder.STOP_FIRST, UpdateConfig_UpdateOrder.START_FIRST]);
     if (name === 'job') {
@@ -193,7 +212,15 @@ export class History {
       taskOf(spec).restart = create(RestartPolicySchema, { condition: RestartPolicy_RestartCondition.NONE });
     } else spec.update = create(UpdateConfigSchema, { order });
     this.#world.note(`  ${name}, ${UpdateConfig_UpdateOrder[order]}`);
-    this.#world.control.createService(spec);
+    const { id } = this.#world.control.createService(spec);
+    if (sources.length === 0) this.#volumes = [imageVolumeOf({ serviceId: id, slot: 1n })];
+  }
+
+  /** The volumes that exist keep their options. */
+  #askForNfs(): void {
+    this.#wantsNfs = true;
+    this.#remove('other');
+    for (const name of ['db', 'reader', 'job']) this.#change(name, askForNfs);
   }
 
   #change(name: string, change: (spec: ServiceSpec) => unknown): void {
@@ -328,6 +355,8 @@ export class History {
     },
     move: (Volume, Node) =>
       this.#world.command('move', (signal) => this.#world.volumes.startMove({ Volume, Node, From: '' }, signal)),
+    constrain: ({ serviceAnnotations }, ...constraints) =>
+      this.#change(serviceAnnotations?.name ?? '', constrain(...constraints)),
     compare: (task, volume) => this.#world.ledger.newestFor(task, volume),
   };
 
@@ -409,11 +438,23 @@ export class History {
 
   /** A container cannot mount a stale copy, but a program of the host can write to it. */
   #runContainer(nodeId: string, volume: string): void {
-    const { volumes } = this.#world.nodes.get(nodeId);
-    if (!this.#world.isUp(nodeId)) return;
-    const copy = volumes.get(volume) ?? { writes: [] };
-    volumes.set(volume, copy);
-    if (isRetired(copy.identity)) copy.isTouched = true;
+    const world = this.#world;
+    const { volumes, missing } = world.nodes.get(nodeId);
+    const copy = volumes.get(volume);
+    if (!world.isUp(nodeId) || missing.has(volume)) return;
+    if (copy && isRetired(copy.identity)) return void Object.assign(copy, { isTouched: true });
+    const local = localCopyOf(copy);
+    if (!local) return;
+    world.command(`docker run with ${volume} (${local})`, async (signal) => {
+      const judge = world.ledger.containerAsks(volume);
+      const holders = await world.volumes.holders(volume, nodeId, signal);
+      const verdict = judgeMount({ volume, isReadOnly: true, local, holders });
+      if (!Array.isArray(verdict) || verdict.length > 0) return world.ledger.judge('container', false);
+      if (volumes !== world.nodes.get(nodeId).volumes || volumes.get(volume) !== copy) return;
+      const mounted = copy ?? { writes: [] };
+      volumes.set(volume, mounted);
+      judge(mounted);
+    });
   }
 
   /** When all is repaired, a task runs or says what to do, and following the advice loses nothing. */
@@ -440,8 +481,16 @@ export class History {
     for (const task of world.tasks().filter((each) => isWanted(each) && each.desiredState > TaskState.READY)) {
       const isStuck = stateOf(task) < TaskState.READY && !hasToYield(task.status?.err);
       world.ledger.judge('advice', isStuck && `${slotOf(task)} says "${task.status?.err}"`);
+      if (!writes(task) && !task.jobIteration && stateOf(task) === TaskState.RUNNING) world.ledger.reads(task);
     }
   }
+}
+
+/** @returns undefined if the node would not ask: the files are the user's own, or on a server. */
+function localCopyOf(copy: FakeVolume | undefined): LocalCopy | undefined {
+  if (!copy) return 'missing';
+  if (copy.identity) return copy.writes.length > 0 ? 'used' : 'unused';
+  return copy.isShared || copy.writes.length > 0 ? undefined : 'empty';
 }
 
 /** The copy has another writer. The remedies for that change what the user has asked for, and have their own tests. */

@@ -1,9 +1,12 @@
 /** For tests: knows every write, and judges by the rules of docs/guides/volumes.md. It reads no claim. */
 import { isRetired, lastGeneration, originalName } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
-import { policyOf, serviceName } from '../../volumes/data.ts';
+import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
+import { satisfiesPlacement } from '../../tasks.ts';
+import { serviceName } from '../../volumes/data.ts';
 import type { FakeDisk, FakeNode, FakeVolume } from '../volume-nodes.ts';
 import { Causes, keyOf, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
+import { imageVolumeOf } from './forms.ts';
 import { type Excuse, type Rule, rules } from './tally.ts';
 
 export class Ledger {
@@ -14,11 +17,7 @@ export class Ledger {
   readonly #last = new Map<string, Write>();
   /** Containers whose writes the user has given up, because their host did not hear of that. */
   readonly #disowned = new Set<string>();
-  readonly #waiting = new Set<string>();
-  /** The slots that have ever got a node to write on. */
-  readonly #writers = new Set<string>();
-  /** The jobs and readers that got their node while several slots wrote. */
-  readonly #hostless = new Set<string>();
+  readonly #alone = new Set<string>();
   /** Copies whose data a finished move has taken to another node, with that node and its disk. */
   readonly #moved = new WeakMap<FakeVolume, { node: FakeNode; disk: FakeDisk }>();
   #hasMoved = false;
@@ -29,19 +28,8 @@ export class Ledger {
 
   constructor(world: World) {
     this.#world = world;
-    this.causes = new Causes(world, this.#all, (task) =>
-      volumesOf(task).flatMap((volume) => this.#lastWrite(task, volume) ?? []),
-    );
+    this.causes = new Causes(world, this.#all, (task) => volumesOf(task).flatMap((volume) => this.#owed(task, volume)));
     world.nodes.onOverwrite = (volume, copy) => this.removed('a move', volume, copy);
-    world.store.watch((events) => {
-      for (const { table, object, previous } of events) {
-        const task = object as Task;
-        if (table !== 'task' || task.nodeId === '') continue;
-        if (writes(task)) this.#writers.add(slotOf(task));
-        else if ((previous as Task | undefined)?.nodeId === '' && this.#hasSeveralWriters())
-          this.#hostless.add(keyOf(task));
-      }
-    });
   }
 
   /** Counts a case of a rule. @param violation false or undefined if the rule holds. */
@@ -65,19 +53,23 @@ export class Ledger {
   start(task: Task, running: readonly Task[]): void {
     const world = this.#world;
     const service = world.store.view((tx) => tx.get('service', task.serviceId));
-    const policy = service && world.store.view((tx) => policyOf(tx, service));
+    const policy = service && (service.spec?.annotations?.labels['skein.volumes'] ?? 'default');
     const [slot, copies] = [slotOf(task), volumesOf(task).map((volume) => this.#copy(task.nodeId, volume))];
     world.note(`${slot} starts on ${task.nodeId} with ${copies.map((copy) => copy?.writes.at(-1))}`);
-    if (policy === 'wait') this.#waiting.add(task.id);
-    const rivals = running.filter((other) => other.nodeId === task.nodeId && writes(other));
-    const rival = rivals.find((other) => this.#waiting.has(other.id) || policy === 'wait');
+    const isAlone = policy !== 'share' && policy !== 'follow';
+    if (isAlone) this.#alone.add(task.id);
+    const isOnOwnCopy = (other: Task): boolean =>
+      volumesOf(other).some((name) => copies.some((copy) => copy?.writes === this.#copy(other.nodeId, name)?.writes));
+    const rival = running.find((other) => writes(other) && isOnOwnCopy(other) && this.#alone.has(other.id));
     // A new copy cannot have had another writer.
-    if (writes(task) && (rival || (policy === 'wait' && copies.some((copy) => copy?.writes.length))))
+    if (writes(task) && isAlone && (rival || copies.some((copy) => copy?.writes.length)))
       this.judge('oneWriter', rival && `${slot} and ${slotOf(rival)} write to one copy`);
     const [target] = copies.flatMap((copy) => (copy && this.#moved.get(copy)) || []);
     const isReplaced = this.causes.hasRestored && target !== undefined && target.node.disk !== target.disk;
     if (this.#hasMoved) this.judge('movedAway', target && `${slot} does`, isReplaced && 'outOfReach');
-    for (const volume of volumesOf(task)) this.#findsLastWrite(task, policy, volume);
+    for (const volume of volumesOf(task))
+      if (writes(task)) this.#findsLastWrite(task, policy, volume);
+      else this.#findsHostsWrites(task, policy, volume);
     for (const other of running)
       if (slotOf(other) === slot && other.nodeId !== task.nodeId) this.#disowned.add(keyOf(other));
   }
@@ -90,7 +82,7 @@ export class Ledger {
 
   /** @returns the node on which a user who compares the copies finds a task's newest data, if any. */
   newestFor(task: Task, volume: string): string | undefined {
-    const last = this.#lastWrite(task, volume);
+    const [last] = this.#owed(task, volume);
     const holders = this.#world.nodes.all.filter(([id]) => this.#copy(id, volume)?.writes.includes(last?.number ?? -1));
     const rank = (id: string): number =>
       lastGeneration(this.#copy(id, volume)?.identity) - Number(isRetired(this.#copy(id, volume)?.identity));
@@ -151,13 +143,17 @@ export class Ledger {
     const others = [...(seen ?? []), ...this.reachable()].filter((each) => each !== copy);
     const judge = (rule: Rule, { number, slot, task }: Write): boolean => {
       const isLost = !others.some((each) => each.writes.includes(number));
-      const isUnneeded =
-        isLost && !this.#hasService(slot) && (seen !== undefined || this.#removedServices.has(task.serviceId));
+      // A service that is created again has new anonymous volumes.
+      const isUsed =
+        volume === imageVolumeOf(task) ? !this.#removedServices.has(task.serviceId) : this.#hasService(slot);
+      const isUnneeded = isLost && !isUsed && (seen !== undefined || this.#removedServices.has(task.serviceId));
       this.judge(rule, isLost && `${what} has removed write ${number} of ${slot}`, isUnneeded && 'unneeded');
       return isUnneeded;
     };
     const held = [...this.#last.values()].filter((last) => last.volume === volume && copy.writes.includes(last.number));
-    for (const last of held) if (judge('removal', last)) this.#last.delete(`${last.slot} ${volume}`);
+    // The valid copy of a removed service may go, although a stale one has the same files.
+    const isEnd = ({ slot }: Write): boolean => !this.#hasService(slot) && !isRetired(copy.identity);
+    for (const last of held) if (judge('removal', last) || isEnd(last)) this.#last.delete(`${last.slot} ${volume}`);
     // The user may name a copy that they have decided against.
     const newest = this.#all[(copy.writes.at(-1) ?? 0) - 1];
     const isGivenUp =
@@ -173,33 +169,86 @@ export class Ledger {
     this.judge('offer', used.writes.includes(newest) && `the doctor offers ${volume} on ${old}`);
   }
 
+  /** Call it before the managers are asked. @returns the judge of the copy that the container gets without a warning. */
+  containerAsks(volume: string): (copy: FakeVolume) => void {
+    const owed = this.#owed(undefined, volume);
+    return (copy) => {
+      // A service may have begun to write meanwhile.
+      const lacking = this.#owed(undefined, volume).find(
+        (last) => owed.some((each) => each.slot === last.slot) && !this.#has(copy, last),
+      );
+      const excuse = lacking && this.causes.isOutOfReach(lacking) && 'outOfReach';
+      if (owed.length > 0) this.judge('container', lacking && `it lacks write ${lacking.number} of ${volume}`, excuse);
+    };
+  }
+
+  /** Call it for each reader that runs when all is repaired. */
+  reads(task: Task): void {
+    for (const volume of volumesOf(task)) {
+      const owed = this.#owed(task, volume).filter((last) => this.#isPresent(last));
+      const isAway = !this.#latest(volume).some(({ number }) =>
+        this.#copy(task.nodeId, volume)?.writes.includes(number),
+      );
+      if (owed.length > 0) this.judge('follows', isAway && `${slotOf(task)} runs on ${task.nodeId}`);
+    }
+  }
+
   #findsLastWrite(task: Task, policy: string | undefined, volume: string): void {
-    const rule = writes(task) ? 'ownData' : 'hostsData';
-    const last = this.#lastWrite(task, volume);
+    const [last] = this.#owed(task, volume);
     if (!last) return;
     const isMissing = !this.#copy(task.nodeId, volume)?.writes.includes(last.number);
-    const excuse =
-      (!writes(task) && this.#hasNoHost(task, last) && 'noHost') ||
-      (isMissing && this.causes.excuse(task, policy, last));
-    this.judge(rule, isMissing && `${slotOf(task)} starts without write ${last.number} of ${volume}`, excuse);
+    const excuse = isMissing && this.causes.excuse(task, policy, last);
+    this.judge('ownData', isMissing && `${slotOf(task)} starts without write ${last.number} of ${volume}`, excuse);
     if (isMissing) this.#last.delete(`${slotOf(task)} ${volume}`);
   }
 
-  /** @returns whether a job or a reader has no single writer to go to. */
-  #hasNoHost(task: Task, last: Write): boolean {
-    return !this.#hasService(last.slot) || this.#hasSeveralWriters() || this.#hostless.has(keyOf(task));
+  #findsHostsWrites(task: Task, policy: string | undefined, volume: string): void {
+    const owed = this.causes.owedTo(task).filter((last) => last.volume === volume && this.#isStillOwed(last));
+    const lacking = owed.filter((last) => !this.#has(this.#copy(task.nodeId, volume), last));
+    // A constraint that leaves one node is the user's choice of a copy.
+    const nodes = this.#world.store.view((tx) => tx.list('node')).filter((node) => satisfiesPlacement(node, task.spec));
+    const needsAll = task.jobIteration !== undefined && nodes.length > 1;
+    const copy = this.#copy(task.nodeId, volume);
+    const hasOne =
+      lacking.length < owed.length ||
+      this.#latest(volume).some(({ number }) => copy?.writes.includes(number)) ||
+      (nodes.length === 1 && Boolean(copy?.writes.length));
+    const faults = needsAll || !hasOne ? lacking : [];
+    const excuses = faults.map((last) => this.causes.excuse(task, policy, last));
+    const last = faults[excuses.indexOf(undefined)] ?? faults[0];
+    const violation = last && `${slotOf(task)} starts without write ${last.number} of ${volume}`;
+    if (owed.length > 0) this.judge('hostsData', violation, !excuses.includes(undefined) && excuses[0]);
   }
 
-  #hasSeveralWriters(): boolean {
-    return [...this.#writers].filter((slot) => this.#hasService(slot)).length > 1;
-  }
+  #isStillOwed = ({ slot, volume }: Write): boolean => this.#last.has(`${slot} ${volume}`);
 
-  /** @returns that of a writer's slot. For a job or a reader, that of any slot. */
-  #lastWrite(task: Task, volume: string): Write | undefined {
-    const candidates = [...this.#last.values()].filter(
-      (each) => each.volume === volume && (!writes(task) || each.slot === slotOf(task)),
+  /** @returns whether the copy has the write, or the one with which its slot has begun anew since. */
+  #has(copy: FakeVolume | undefined, last: Write): boolean {
+    return [last, this.#last.get(`${last.slot} ${last.volume}`)].some((each) =>
+      copy?.writes.includes(each?.number ?? -1),
     );
-    return candidates.find(({ slot }) => this.#hasService(slot)) ?? candidates[0];
+  }
+
+  /** @returns the last write of a writer's slot. For a guest or a container, those of today's slots, or else of former ones. */
+  #owed(task: Task | undefined, volume: string): Write[] {
+    const all = [...this.#last.values()].filter((each) => each.volume === volume);
+    if (task && writes(task)) return all.filter(({ slot }) => slot === slotOf(task));
+    return this.#latest(volume).length > 0 ? all.filter((last) => this.#isPresent(last)) : all;
+  }
+
+  /** @returns the last write of each of today's slots, also if the user has decided against it. */
+  #latest(volume: string): Write[] {
+    const bySlot = new Map(this.#all.flatMap((write) => (write.volume === volume ? [[write.slot, write]] : [])));
+    return [...bySlot.values()].filter((last) => this.#isPresent(last));
+  }
+
+  /** A service that is scaled to zero keeps its slots. */
+  #isPresent({ slot, task: { serviceAnnotations } }: Write): boolean {
+    const { store } = this.#world;
+    const service = store.view((tx) => tx.findByName('service', serviceAnnotations?.name ?? ''));
+    const tasks = store.view((tx) => tx.tasksByService(service?.id ?? ''));
+    const slots = tasks.flatMap((task) => (task.desiredState === TaskState.REMOVE ? [] : slotOf(task)));
+    return service !== undefined && (slots.length === 0 || slots.includes(slot));
   }
 
   #hasService(slot: string): boolean {

@@ -5,7 +5,9 @@ export const rules = {
   ownData: 'rule 1: a writer finds the last write of its slot',
   movedAway: 'rule 1: no task starts on a copy that was moved away',
   oneWriter: 'rule 2: with wait, a copy has one writer',
-  hostsData: 'rule 3: a job or reader finds the last write of the writer',
+  hostsData: 'rule 3: a job finds the last writes of all writers, and a reader those of one',
+  follows: 'rule 3: at rest, a reader runs with the data',
+  container: 'rule 3: a container finds the last write, or its user is told',
   removal: 'rule 4: only the user removes data that a service needs',
   lastCopy: 'rule 4: nothing removes the last reachable copy',
   offer: 'no advice leads to a copy whose files were moved to the one in use',
@@ -16,8 +18,7 @@ export type Rule = keyof typeof rules;
 /** The situations in which a rule does not hold. docs/reference/volumes.md has each text, word for word. */
 export const excuses = {
   failover: 'starts elsewhere on a new volume',
-  overtaken: 'A job or reader stays on its node if the writer fails over',
-  noHost: 'A job or reader has no copy to go to if the writer was removed, or several slots write',
+  firstStart: "An image's volume is known only once its first task has started",
   unneeded:
     '`volume rm` removes a volume that no service uses, and a prune those of the services that you have removed',
   outOfReach:

@@ -8,9 +8,9 @@ import { VolumeControl } from '../../control/volumes.ts';
 import { explainWait, isAlive, isOnNode, isWanted, stateOf } from '../../tasks.ts';
 import { noteForgottenNode } from '../../volumes/roll-call.ts';
 import { TestCluster } from '../cluster.ts';
-import { FakeNodes } from '../volume-nodes.ts';
+import { FakeNodes, type FakeVolume } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
-import { keyOf } from './causes.ts';
+import { keyOf, volumesOf } from './causes.ts';
 import { Ledger } from './ledger.ts';
 import { Tally } from './tally.ts';
 
@@ -30,6 +30,8 @@ export class World extends TestCluster {
   readonly ledger: Ledger = new Ledger(this);
   readonly tally: Tally;
   readonly history: string[] = [];
+  /** The writes to the one export of the NFS server. */
+  readonly exported: number[] = [];
   /** A command dies with its manager. */
   #session = new AbortController();
   readonly #commands = new Set<Promise<unknown>>();
@@ -201,19 +203,26 @@ export class World extends TestCluster {
     if (this.#containers.has(keyOf(task))) return TaskState.RUNNING;
     if (!isWanted(task)) return TaskState.SHUTDOWN;
     if (state === TaskState.RUNNING) return TaskState.FAILED;
-    const refusal = node.admit(task, 'prepare');
+    const refusal = node.admit(task, 'prepare', () => this.#newCopy(task));
     if (refusal) return refusal;
+    for (const name of volumesOf(task)) if (!node.volumes.has(name)) node.volumes.set(name, this.#newCopy(task));
     if (state < TaskState.READY || task.desiredState < TaskState.RUNNING) return TaskState.READY;
     if (state === TaskState.READY) return TaskState.STARTING;
     return this.#blocker(task) ?? node.admit(task, 'start') ?? this.#start(task);
   }
 
+  /** @returns the volume that a container gets if its node has none. */
+  #newCopy(task: Task): FakeVolume {
+    const [mount] = containerOf(task.spec).mounts;
+    if (mount?.volumeOptions?.driverConfig) return { writes: this.exported, isShared: true };
+    return { writes: [], ...(!mount && { slot: volumesOf(task).join() }) };
+  }
+
   #start(task: Task): TaskState {
     const running = [...this.#containers.values()].map((container) => container.task);
-    const volumes = containerOf(task.spec).mounts.map(({ source }) => source);
     this.ledger.start(task, running);
     this.#containers.set(keyOf(task), { task, ticksLeft: this.draw(task.jobIteration ? 8 : 4) });
-    this.nodes.get(task.nodeId).containers.set(task.id, volumes);
+    this.nodes.get(task.nodeId).containers.set(task.id, volumesOf(task));
     return TaskState.RUNNING;
   }
 
@@ -222,6 +231,13 @@ export class World extends TestCluster {
     const isBusy = task.expectedVolumes.some((own) =>
       node.users(own.volume).some((id) => mustWaitFor(task, own, this.#assigned(id, task.nodeId))),
     );
-    return isBusy ? 'waiting for a task to stop' : undefined;
+    // As `ExclusiveSlots`. The node knows the volumes of an image before the managers do.
+    const keepsVolumes = volumesOf(task).some((name) => node.volumes.get(name)?.slot);
+    const hasPredecessor = this.#containers.values().some(({ task: other }) => {
+      const stored = this.#assigned(other.id, task.nodeId);
+      const isOfSlot = other.nodeId === task.nodeId && other.serviceId === task.serviceId && other.slot === task.slot;
+      return isOfSlot && (keepsVolumes || !stored || !isWanted(stored));
+    });
+    return isBusy || hasPredecessor ? 'waiting for a task to stop' : undefined;
   }
 }
