@@ -54,7 +54,7 @@ test('the writer of an NFS volume stops before its successor starts, and its pen
   const files = 'cd /run/export; md5sum *';
   const before = await manager.run(files);
   setLink('up');
-  await until('node2 is back', worker, 'ping -c 1 -W 1 10.99.0.1');
+  await until('node2 is back', worker, 'busybox ping -c 1 -W 1 10.99.0.1');
   // TCP may pause for two minutes before it repeats a call. A read of the mount has to wait behind it.
   await worker.run('sync; cat /var/lib/skein/volumes/data/_data/synced; sync; sleep 5');
   assert.equal(await manager.run(files), before);
