@@ -5,12 +5,13 @@ import { mayFinish } from '../../base/containers/compose-labels.ts';
 import { withoutOutput } from '../../base/containers/evidence.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { BarredTasks } from '../../base/engine-client/barred-tasks.ts';
+import { hasFailed, isFinal, presentTasks, slotOf } from '../../base/engine-client/ended-tasks.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
-import { isOfLatestRun, isTerminal, stateOf } from '../../base/engine-client/progress.ts';
+import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { LaterChanges } from '../../base/engine-client/services.ts';
 import { printable } from '../../base/index.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
-import { isJob, modeOf } from './changes.ts';
+import { isJob } from './changes.ts';
 import { FailingSlot } from './failing-slot.ts';
 import type { Target } from './target.ts';
 
@@ -26,28 +27,9 @@ export interface Waiting {
   readonly timeoutMs: number;
 }
 
-export const hasFailed = (task: Task): boolean => ['failed', 'rejected'].includes(stateOf(task));
-const slotOf = (service: Service, task: Task): string =>
-  modeOf(service.Spec).startsWith('Global') ? (task.NodeID ?? '') : String(task.Slot ?? 0);
-
 /** @returns whether the restart policy replaces a task that exits with code 0. */
 export const runsForever = (service: Service): boolean =>
   !isJob(service.Spec) && (service.Spec?.TaskTemplate?.RestartPolicy?.Condition ?? 'any') === 'any';
-
-/** @returns the tasks without those of removed slots and of a job's earlier runs. */
-export function presentTasks(service: Service, tasks: readonly Task[]): Task[] {
-  return tasks.filter((task) => task.DesiredState !== 'remove' && isOfLatestRun(service, task));
-}
-
-/** @returns whether no task takes the place of one that has ended, because of its restart policy. */
-export function isFinal(service: Service, task: Task, tasks: readonly Task[]): boolean {
-  const goesOn = (other: Task): boolean =>
-    ['ready', 'running', 'complete'].includes(other.DesiredState ?? '') ||
-    (stateOf(other) === 'complete' && (other.CreatedAt ?? '') > (task.CreatedAt ?? ''));
-  return !presentTasks(service, tasks).some(
-    (other) => slotOf(service, other) === slotOf(service, task) && goesOn(other),
-  );
-}
 
 /** @returns whether a task has exited with code 0, and runs again. */
 function isRepeated(service: Service, task: Task, tasks: readonly Task[]): boolean {

@@ -3,8 +3,9 @@ import { CommandError } from '../../../base/command-error.ts';
 import { withoutOutput } from '../../../base/containers/evidence.ts';
 import type { Service, Task } from '../../../base/engine-api/index.ts';
 import { BarredTasks } from '../../../base/engine-client/barred-tasks.ts';
+import { hasFailed, isFinal, presentTasks } from '../../../base/engine-client/ended-tasks.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { activeNodes, awaitedBy, readProgress, stateOf } from '../../../base/engine-client/progress.ts';
+import { activeNodes, awaitedBy, readProgress } from '../../../base/engine-client/progress.ts';
 import { isForced, requireSchedule } from '../../../base/engine-client/schedule.ts';
 import { LaterChanges } from '../../../base/engine-client/services.ts';
 import { printable } from '../../../base/text/printable.ts';
@@ -130,7 +131,7 @@ class Watch {
 
   /** A failed task is replaced at once, so its line of progress hardly ever shows the error. */
   #showFailures(tasks: readonly Task[]): void {
-    const failed = tasks.filter((task) => ['failed', 'rejected'].includes(stateOf(task)));
+    const failed = tasks.filter(hasFailed);
     for (const { ID, Status } of failed) {
       const error = Status?.Err ?? '';
       if (this.#failed === undefined || this.#failed.has(ID) || withoutOutput(error) === this.#lastError) continue;
@@ -149,6 +150,13 @@ class Watch {
     if (withFailures) this.#showFailures(tasks);
     const barred = withFailures ? this.#barred.check(service, tasks) : undefined;
     if (barred) throw new CommandError(barred);
+    // A scheduled job says in its status how the run has ended.
+    const isJob = withFailures && service.JobStatus && !service.ScheduleStatus;
+    const last = isJob && presentTasks(service, tasks).find((task) => hasFailed(task) && isFinal(service, task, tasks));
+    if (last) {
+      const node = activeNodes(nodes).get(last.NodeID ?? '') ?? last.NodeID;
+      throw new CommandError(`job ${this.#name} has failed on ${node}: ${withoutOutput(last.Status?.Err ?? '')}`);
+    }
     const progress = readProgress(service, tasks, activeNodes(nodes));
     this.#board.showProgress(progress, this.#rollback);
     await this.#showAwaited(service);
