@@ -1,5 +1,6 @@
 /** Warns the client whose update replaces a task that has its data beside its volume. */
-import { type Rescue, rescueAdvice } from '../base/containers/rescue.ts';
+import { rescueAdvice } from '../base/containers/rescue.ts';
+import type { Rescue } from '../base/containers/rescue-facts.ts';
 import { errorText, hasFeature, withTimeout } from '../base/index.ts';
 import type { Service } from '../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../base/swarmkit/gen/specs_pb.js';

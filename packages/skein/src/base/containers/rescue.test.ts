@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Rescue, rescueAdvice } from './rescue.ts';
+import { rescueAdvice } from './rescue.ts';
+import type { Rescue } from './rescue-facts.ts';
 
 const hourMs = 3_600_000;
 

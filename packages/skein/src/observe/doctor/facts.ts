@@ -3,7 +3,7 @@
  * bug reports. New fields are optional, and the meaning of a field never changes.
  */
 
-import type { Rescue } from '../../base/containers/rescue.ts';
+import type { Rescue } from '../../base/containers/rescue-facts.ts';
 import type { BpfRefusal } from '../../base/index.ts';
 import type { EtcdCondition } from '../../swarm/replication/types.ts';
 import type { DiskContents } from '../host/disk-contents.ts';

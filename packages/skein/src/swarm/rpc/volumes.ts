@@ -1,6 +1,6 @@
 /** The messages about volumes between nodes, and a manager's side of them. docs/internals/protocols.md has their order. */
 import * as z from 'zod';
-import { type Rescue, rescueShape } from '../../base/containers/rescue.ts';
+import { type Rescue, rescueShape } from '../../base/containers/rescue-facts.ts';
 import { identityShape, removalShape, successorShape } from '../../base/containers/volume-identity.ts';
 import { invalid, SkeinError } from '../../base/index.ts';
 import { VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';

@@ -1,6 +1,7 @@
 /** Keeps the files of a task whose volume has stayed empty while it wrote its data elsewhere. */
 import { join } from 'node:path';
-import { bytesOf, outlasts, type Rescue, rescueLabelShape } from '../../base/containers/rescue.ts';
+import { bytesOf, outlasts } from '../../base/containers/rescue.ts';
+import { type Rescue, rescueLabelShape } from '../../base/containers/rescue-facts.ts';
 import { ifCode, KeyedQueue, type Logger, newHexId } from '../../base/index.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';

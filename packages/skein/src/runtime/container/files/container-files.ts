@@ -5,7 +5,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
-import type { DataPlace } from '../../../base/containers/rescue.ts';
+import type { DataPlace } from '../../../base/containers/rescue-facts.ts';
 import { ifCode, invalid, type SkeinError } from '../../../base/index.ts';
 import { writeDurably } from '../../../base/state/index.ts';
 import type { Context } from '../context.ts';

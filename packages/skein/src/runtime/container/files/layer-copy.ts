@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import type { DataPlace } from '../../../base/containers/rescue.ts';
+import type { DataPlace } from '../../../base/containers/rescue-facts.ts';
 import { errorText, SkeinError } from '../../../base/index.ts';
 import { humanSize } from '../../../base/text/size.ts';
 import type { RootDirectory } from './root-directory.ts';

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import type { FileHandle } from 'node:fs/promises';
 import { posix } from 'node:path';
-import type { DataPlace } from '../../../base/containers/rescue.ts';
+import type { DataPlace } from '../../../base/containers/rescue-facts.ts';
 import { ifCode } from '../../../base/index.ts';
 import { isWithin } from '../mounts/table.ts';
 import { placeholder } from '../user-paths/files.ts';

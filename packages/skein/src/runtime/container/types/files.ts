@@ -1,7 +1,7 @@
 /** Volumes, and the files of containers. */
 
 import type { Readable } from 'node:stream';
-import type { DataPlace } from '../../../base/containers/rescue.ts';
+import type { DataPlace } from '../../../base/containers/rescue-facts.ts';
 import type { VolumeIdentity, VolumeRemoval } from '../../../base/containers/volume-identity.ts';
 import type { PluginState } from './plugins.ts';
 
