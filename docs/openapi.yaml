@@ -1851,6 +1851,28 @@ components:
                 type: string
               now:
                 type: string
+        unmountedVolumes:
+          description: Anonymous volumes that their slots no longer mount.
+          type: array
+          items:
+            type: object
+            required:
+              - service
+              - slot
+              - volume
+              - node
+              - remedy
+            properties:
+              service:
+                type: string
+              slot:
+                type: string
+              volume:
+                type: string
+              node:
+                type: string
+              remedy:
+                type: string
         doubtfulVolumes:
           description: "Slots whose copy on `node` is in doubt: `other` has a newer one, or had one when the slot got a new one."
           type: array
@@ -5039,14 +5061,11 @@ components:
           items:
             type: object
             required:
-              - ID
               - Name
               - Services
               - TakesFiles
               - Paths
             properties:
-              ID:
-                type: string
               Name:
                 type: string
               Services:

@@ -58,7 +58,7 @@ const check: z.ZodType<VolumeCheck> = object({
 });
 const paths: z.ZodType<PathCheck> = object({
   Nodes: z.array(
-    object({ ID: text, Name: text, Services: texts, TakesFiles: z.boolean(), Paths: z.record(text, word<'filled'>()) }),
+    object({ Name: text, Services: texts, TakesFiles: z.boolean(), Paths: z.record(text, word<'filled'>()) }),
   ),
 });
 const plan: z.ZodType<DrainPlan> = object({

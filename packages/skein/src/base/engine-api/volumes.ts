@@ -139,7 +139,6 @@ export interface PathQuestion {
 
 export interface PathCheck {
   Nodes: {
-    ID: string;
     Name: string;
     /** The services of the question that may run on the node. */
     Services: string[];

@@ -1,7 +1,6 @@
 /** Lets the files that a project mounts travel with its deployment. They become secrets, because some are keys. */
 import { createHash } from 'node:crypto';
 import { CommandError } from '../../base/command-error.ts';
-import { plannedNodeLabel } from '../../base/containers/compose-labels.ts';
 import { partTarget, sentFilesLabel } from '../../base/containers/sent-files.ts';
 import type { EngineClient } from '../../base/engine-api/index.ts';
 import { inputLimits } from '../../base/input/limited.ts';
@@ -15,7 +14,7 @@ import { mapValues } from '../read/values.ts';
 import { nameOf } from '../stack-objects.ts';
 import { type Choice, chooseAlone, withWriters } from './choice.ts';
 import { type ProjectMount, projectMounts, writesOf } from './mounts.ts';
-import { askNodes, type NodeView, nodesFor } from './nodes.ts';
+import { askNodes } from './nodes.ts';
 import { slugOf } from './remedy.ts';
 
 /** The managers keep all versions in memory (docs/reference/limits.md). */
@@ -51,24 +50,7 @@ export async function withProjectFiles(
   const result = withTrees(stack, choices);
   checkSize(result);
   for (const { note } of choices) if (note) reporter.warn(note);
-  // With --compose, the manager plans the nodes of all services together.
-  return isCompose ? result : startingAtFiles(result, choices, nodes);
-}
-
-/** A single task starts on a node that has the files that it writes. Afterwards, it stays with them. */
-function startingAtFiles(stack: Stack, choices: readonly Choice[], nodes: readonly NodeView[]): Stack {
-  const services = mapValues(stack.services, (service, key) => {
-    const { mode, replicas = 1, labels } = service.deploy ?? {};
-    const paths = choices
-      .filter(({ mount, tree }) => mount.key === key && !tree && !mount.volume.read_only)
-      .map(({ mount }) => mount.source)
-      .filter((path) => nodes.some(({ Paths }) => Paths[path] === 'filled'));
-    const fitting = nodesFor(key, nodes);
-    const [first, ...others] = fitting.filter(({ Paths }) => paths.every((path) => Paths[path] === 'filled'));
-    if (!first || others.length + 1 === fitting.length || replicas > 1 || mode?.startsWith('global')) return service;
-    return { ...service, deploy: { ...service.deploy, labels: { ...labels, [plannedNodeLabel]: first.ID } } };
-  });
-  return { ...stack, services };
+  return result;
 }
 
 /** One remedy serves all mounts of a path. That of a writer comes first, because it is the cause for the readers. */

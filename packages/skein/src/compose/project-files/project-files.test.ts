@@ -40,7 +40,6 @@ async function deploy(folder: ProjectFolder, services: string, swarm: Swarm = {}
       const states = Paths.map((path) => [path, typeof node === 'string' ? node : node(path)] as const);
       const known = Object.fromEntries(states.filter(([, state]) => state !== 'silent' && state !== 'dockerd'));
       return {
-        ID: `id${index + 1}`,
         Name: `n${index + 1}`,
         Services: Object.keys(Constraints),
         TakesFiles: node !== 'dockerd',
@@ -140,14 +139,6 @@ test('a path that a service writes does not travel for its readers', async () =>
   assert.deepEqual([twice.sent, Object.keys(twice.secrets).length], [['/x'], 1]);
   const backup = 'web: {image: i, volumes: ["./data:/x:ro"], deploy: {labels: [skein.schedule=@daily]}}';
   assert.deepEqual((await deploy(folder, backup, { nodes })).sent, []);
-});
-
-test('without --compose, a task starts on the node that has its directory', async () => {
-  using folder = new ProjectFolder(files);
-  const plannedOn = async (...nodes: State[]) =>
-    (await deploy(folder, web('./data:/x'), { nodes, compose: false })).spec.Labels?.['skein.stack.node'];
-  assert.equal(await plannedOn('empty', 'filled', 'missing'), 'id2');
-  assert.equal(await plannedOn('filled', 'filled'), undefined);
 });
 
 test('another checkout does not leave the data of a relative path behind', async () => {

@@ -15,7 +15,6 @@ export function checkPaths(tx: ReadTransaction, { Constraints }: PathQuestion, i
   const isScheduled = nodes.every((node) => node.role !== NodeRole.MANAGER || hasFeature(node, 'sent-files'));
   return {
     Nodes: nodes.map((node) => ({
-      ID: node.id,
       Name: nodeName(tx, node.id),
       Services: services
         .filter(() => node.spec?.availability !== NodeSpec_Availability.DRAIN)

@@ -2,7 +2,7 @@
 import { plannedNodeLabel } from '../../../base/containers/compose-labels.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { type SlotSpec, slotSpecOf } from '../volumes/data.ts';
+import { type SlotSpec, shares, slotSpecOf } from '../volumes/data.ts';
 import { ownHome, volumesOf } from '../volumes/homes.ts';
 import { placedOn } from '../volumes/users.ts';
 import type { DataChoice, DataPlacement, Questions } from './with-data.ts';
@@ -27,7 +27,7 @@ export function chooseAsPlanned(
 /** @returns the nodes that the plan excludes. It excludes none if the slot has its data, or if services that share it run elsewhere. */
 function unplannedNodes(tx: ReadTransaction, slot: SlotSpec): string[] {
   const planned = slot.service.spec?.annotations?.labels[plannedNodeLabel];
-  if (planned === undefined) return [];
+  if (planned === undefined || !shares(slot.service)) return [];
   const open = volumesOf(tx, slot).filter((volume) => !ownHome(tx, slot, volume));
   const others = open.length > 0 ? tx.list('node').flatMap(({ id }) => (id === planned ? [] : id)) : [];
   return others.some((id) => open.some((volume) => placedOn(tx, id, volume).length > 0)) ? [] : others;
