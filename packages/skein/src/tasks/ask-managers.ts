@@ -7,7 +7,7 @@ import type { NodeQueries } from '../swarm/rpc/index.ts';
 const answerTimeoutMs = 10_000;
 
 export interface NeedsOptions {
-  readonly queries: Pick<NodeQueries, 'ask' | 'answer'>;
+  readonly queries: Pick<NodeQueries, 'ask' | 'answer' | 'nodes'>;
   readonly swarm: Pick<SwarmNode, 'control' | 'status' | 'managerGroup'>;
 }
 
@@ -24,19 +24,22 @@ export async function firstAnswer<Answer>(
   request: Request,
   shape: z.ZodType<Answer>,
   signal: AbortSignal,
+  timeoutMs = answerTimeoutMs,
 ): Promise<Outcome<Answer>> {
   const { localNodeState, mayBeManager, controlAvailable, nodeId, remoteManagers, error } = swarm.status();
   if (localNodeState === 'inactive' && !mayBeManager) return { answer: undefined };
   const managers = controlAvailable ? [nodeId] : remoteManagers.map((manager) => manager.nodeId).filter(Boolean);
   let [reason, isUnknown] = [error || 'this node knows no manager', false];
   for (const manager of managers) {
-    const limit = withTimeout(signal, answerTimeoutMs);
+    const limit = withTimeout(signal, timeoutMs);
     try {
       return { answer: shape.parse(await unlessAborted(queries.ask(manager, question, request, limit), limit)) };
     } catch (failure) {
       signal.throwIfAborted();
       reason = errorText(failure);
-      isUnknown ||= hasCode(failure, 'Unimplemented');
+      // A manager that the gossip has not found gives the same error. dockerd tells the gossip no ID.
+      const isFound = queries.nodes().some((node) => node.nodeId === manager || !node.answers);
+      isUnknown ||= isFound && hasCode(failure, 'Unimplemented');
     }
   }
   return { reason, isUnknown };

@@ -337,7 +337,7 @@ export const skeinLabels = {
   plannedNode: ofStack(
     'skein.stack.node',
     'a node ID',
-    'For services that [share data](deployments.md#services-that-share-data), or write to a path of the project: the node that their first tasks try first',
+    'With `--compose`, for services that [share data](deployments.md#services-that-share-data): the node that their first tasks try first',
   ),
   ranAgain: ofStack(
     'skein.stack.ran-again',
@@ -404,12 +404,7 @@ export const skeinLabels = {
   ),
 
   slot: internal('skein.slot', ['volume'], "The volume stands for a slot's anonymous one", '`SERVICE_ID.SLOT`'),
-  slotTarget: internal(
-    'skein.slot.target',
-    ['volume'],
-    'A slot took this anonymous volume over from an earlier task, which mounted it there',
-    'a path',
-  ),
+  slotTarget: internal('skein.slot.target', ['volume'], "Where a slot's tasks mount this anonymous volume", 'a path'),
   rescued: internal(
     'skein.rescued',
     ['volume'],

@@ -14,6 +14,14 @@ export type ClusterFacts = {
     readonly old: string;
     readonly now: string;
   }[];
+  /** Anonymous volumes that their slots no longer mount. */
+  readonly unmountedVolumes?: readonly {
+    readonly service: string;
+    readonly slot: string;
+    readonly volume: string;
+    readonly node: string;
+    readonly remedy: string;
+  }[];
   /** Slots whose copy on `node` is in doubt: `other` has a newer one, or had one when the slot got a new one. */
   readonly doubtfulVolumes?: readonly {
     readonly service: string;

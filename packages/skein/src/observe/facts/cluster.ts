@@ -15,7 +15,13 @@ import {
 } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
 import { bySearchOrder, type NetworkRank } from '../../net/sandbox/index.ts';
-import { exposedServices, isPlainByDefault, namesOfService, undeclaredWriters } from '../../swarm/manager/index.ts';
+import {
+  exposedServices,
+  isPlainByDefault,
+  namesOfService,
+  undeclaredWriters,
+  unmountedVolumes,
+} from '../../swarm/manager/index.ts';
 import { webhookOf } from '../../swarm/manager/timeline/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
@@ -71,6 +77,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       autolock: tx.list('cluster').some(({ spec }) => spec?.encryptionConfig?.autoLockManagers),
       ...(webhookFailure && { webhookFailure }),
       leftVolumes: leftVolumes(tx),
+      unmountedVolumes: unmountedVolumes(tx),
       doubtfulVolumes: doubtfulVolumes(tx),
       undeclaredWriters: undeclaredWriters(tx),
       exposed: exposedServices(tx),

@@ -61,8 +61,8 @@ export interface ContainerFacts {
   readonly neverReady?: boolean;
   /** It was stopped because its host was shutting down. */
   readonly stoppedWithHost?: boolean;
-  /** It has anonymous volumes that its slot keeps. */
-  readonly hasSlotVolumes?: boolean;
+  /** Its anonymous volumes that its slot keeps. */
+  readonly slotVolumes?: { readonly names: string[] };
 }
 
 export interface TaskLogOptions {

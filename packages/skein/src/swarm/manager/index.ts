@@ -33,5 +33,6 @@ export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotNam
 export { followsVolumesDefault, mountsOf, serviceName } from './volumes/data.ts';
 export { isPrunable } from './volumes/needs.ts';
 export { ownerLabels } from './volumes/owners.ts';
+export { unmountedVolumes } from './volumes/unmounted.ts';
 export { exposureMetadata, isPlainByDefault, type WireguardOffer, wireguardMetadata } from './wireguard.ts';
 export { undeclaredWriters } from './writers/warnings.ts';

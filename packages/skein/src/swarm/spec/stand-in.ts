@@ -6,7 +6,8 @@ import { SkeinError } from '../../base/index.ts';
  * - `missing`: nothing
  * - `empty`: an empty volume that an earlier container or Compose has created in passing
  * - `prepared`: an empty volume or directory that the user has created
- * - `unused`, `used`: a task's copy, without or with files
+ * - `unused`: a task's copy without files
+ * - `used`: files
  */
 export type LocalCopy = 'missing' | 'empty' | 'prepared' | 'unused' | 'used';
 
@@ -34,7 +35,8 @@ export function judgeMount({ volume, isReadOnly, local, holders }: Facts): strin
   const create = isPath ? 'create the directory' : `run "docker volume create ${volume}"`;
   if (typeof holders === 'string') {
     const text = `no manager has said whether another node has the data of ${what} (${holders})`;
-    return isStandIn ? new SkeinError('Unavailable', `${text}: try again, or ${create} to get an empty one`) : [text];
+    if (isStandIn) return new SkeinError('Unavailable', `${text}: try again, or ${create} to get an empty one`);
+    return local === 'used' ? [] : [text];
   }
   if (holders.isHere && isStandIn && !isPath)
     return new SkeinError(

@@ -330,7 +330,7 @@ export class ContainerController implements TaskController {
 
   async containerFacts(): Promise<ContainerFacts | undefined> {
     if (!this.#exists()) return undefined;
-    const hasSlotVolumes = (await this.#slotVolumes()).length > 0;
+    const slotVolumes = { names: [...(await this.#slotVolumes())] };
     const state = this.#context.runtime.state(this.containerId);
     const finished =
       mayFinish(this.#task.serviceAnnotations?.labels) && this.#context.runtime.hasFinished(this.containerId);
@@ -341,7 +341,7 @@ export class ContainerController implements TaskController {
       ...(neverReady && { neverReady }),
       ...(stoppedWithHost && { stoppedWithHost }),
     };
-    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, hasSlotVolumes, ...own };
+    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, slotVolumes, ...own };
   }
 
   portStatus(): Promise<PortStatus | undefined> {

@@ -35,7 +35,7 @@ export function lastingVolumes(
     const kept = volumeOf(slot, target, await volumes.list())?.Name;
     if (VolumeOptions?.Labels?.[cacheLabel] === 'true' || (kept === undefined && transient.test(target)))
       return undefined;
-    return { name: kept ?? nameOf(slot, target), labels: { [anonymousLabel]: '', [slotLabel]: labelOf(slot) } };
+    return { name: kept ?? nameOf(slot, target), labels: labelsOf(slot, target) };
   };
 }
 
@@ -51,11 +51,7 @@ export async function createExpected(
   for (const { volume: name, target, generation } of task.expectedVolumes) {
     // Only plain volumes have a generation.
     if (generation === 0 || mounts.some(({ Source }) => Source === name)) continue;
-    const labels = {
-      [anonymousLabel]: '',
-      [slotLabel]: labelOf(slotOf(task)),
-      ...(target && { [slotTargetLabel]: target }),
-    };
+    const labels = labelsOf(slotOf(task), target);
     await volumes.create({ name, driver: '', labels, options: {} });
   }
 }
@@ -100,6 +96,12 @@ function volumeOf(slot: Slot, target: string, all: readonly Volume[]): Volume | 
     all.find(({ Labels }) => Labels?.[slotLabel] === labelOf(slot) && Labels[slotTargetLabel] === target)
   );
 }
+
+const labelsOf = (slot: Slot, target: string): Record<string, string> => ({
+  [anonymousLabel]: '',
+  [slotLabel]: labelOf(slot),
+  ...(target && { [slotTargetLabel]: target }),
+});
 
 const labelOf = ({ serviceId, slot }: Slot): string => `${serviceId}.${slot}`;
 

@@ -46,7 +46,9 @@ export class StandIns {
     const { Source: volume = '', ReadOnly: isReadOnly = false } = mount;
     const local = volume === '' ? undefined : await this.#localState(mount, volume).catch(ifDeadMount);
     if (local === undefined) return [];
-    const outcome = await firstAnswer(this.#options, question, { volume }, answerShape, signal);
+    // A container with files of its own can only get a warning, so it does not wait for managers that are away.
+    const waitMs = local === 'used' ? patienceMs : undefined;
+    const outcome = await firstAnswer(this.#options, question, { volume }, answerShape, signal, waitMs);
     // Such managers keep no record that this node could ask for.
     if ('reason' in outcome && outcome.isUnknown) return [];
     const holders = 'reason' in outcome ? outcome.reason : (outcome.answer ?? { isHere: false, elsewhere: [] });
@@ -62,7 +64,7 @@ export class StandIns {
       // Otherwise the container gets Docker's error.
       if (!found) return BindOptions?.CreateMountpoint ? 'missing' : undefined;
       if (!found.isDirectory || isSharedStorage(await fileSystemOf(source))) return undefined;
-      return (await userFiles.isEmpty(source, patienceMs)) ? 'prepared' : undefined;
+      return (await userFiles.isEmpty(source, patienceMs)) ? 'prepared' : 'used';
     }
     const { Name: driver = '', Options = {} } = VolumeOptions?.DriverConfig ?? {};
     if (Type !== 'volume' || !['', 'local'].includes(driver)) return undefined;
@@ -70,9 +72,8 @@ export class StandIns {
     if (!volume) return volumeKind(Options, VolumeOptions?.Labels ?? {}) === 'local' ? 'missing' : undefined;
     if (volume.Driver !== 'local' || volumeKind(volume.Options ?? {}, volume.Labels ?? {}) !== 'local')
       return undefined;
-    const isOfTask = this.#volumes.identityOf(source) !== undefined;
-    if (!(await userFiles.isEmpty(volume.Mountpoint, patienceMs))) return isOfTask ? 'used' : undefined;
-    if (isOfTask) return 'unused';
+    if (!(await userFiles.isEmpty(volume.Mountpoint, patienceMs))) return 'used';
+    if (this.#volumes.identityOf(source)) return 'unused';
     return this.#volumes.isKept(source) ? 'prepared' : 'empty';
   }
 }

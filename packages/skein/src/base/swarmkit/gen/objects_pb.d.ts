@@ -621,7 +621,7 @@ export declare type ExpectedVolume = Message<"docker.swarmkit.v1.ExpectedVolume"
   plugin: string;
 
   /**
-   * Of a slot's anonymous volume that kept its name: its path in the container.
+   * Of a slot's anonymous volume: its path in the container.
    *
    * @generated from field: string target = 9;
    */

@@ -835,11 +835,11 @@ export declare type ContainerStatus = Message<"docker.swarmkit.v1.ContainerStatu
   stoppedWithHost: boolean;
 
   /**
-   * Skein's own: the container has anonymous volumes that its slot keeps. A node of 0.5.0 does not say.
+   * Skein's own: the container's anonymous volumes that its slot keeps. A node of 0.5.0 does not say.
    *
-   * @generated from field: optional bool has_slot_volumes = 1003;
+   * @generated from field: docker.swarmkit.v1.ContainerStatus.Volumes slot_volumes = 1003;
    */
-  hasSlotVolumes?: boolean | undefined;
+  slotVolumes?: ContainerStatus_Volumes | undefined;
 };
 
 /**
@@ -847,6 +847,22 @@ export declare type ContainerStatus = Message<"docker.swarmkit.v1.ContainerStatu
  * Use `create(ContainerStatusSchema)` to create a new message.
  */
 export declare const ContainerStatusSchema: GenMessage<ContainerStatus>;
+
+/**
+ * @generated from message docker.swarmkit.v1.ContainerStatus.Volumes
+ */
+export declare type ContainerStatus_Volumes = Message<"docker.swarmkit.v1.ContainerStatus.Volumes"> & {
+  /**
+   * @generated from field: repeated string names = 1;
+   */
+  names: string[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ContainerStatus.Volumes.
+ * Use `create(ContainerStatus_VolumesSchema)` to create a new message.
+ */
+export declare const ContainerStatus_VolumesSchema: GenMessage<ContainerStatus_Volumes>;
 
 /**
  * @generated from message docker.swarmkit.v1.PortStatus

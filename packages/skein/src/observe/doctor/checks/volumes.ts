@@ -21,6 +21,18 @@ const leftBehind = findingKind(
   }),
 );
 
+const unmounted = findingKind(
+  { ...common, name: 'volume-unmounted', reports: "a slot that no longer mounts its image's volume" },
+  ({ service, slot, volume, node, remedy }: NonNullable<ClusterFacts['unmountedVolumes']>[number]) => ({
+    severity: 'warn',
+    subject: `${slot} runs without the files that it had in volume ${volume}`,
+    affects: `what ${slot} wrote before an update: it is still on ${node}`,
+    seen: 'the image declares that volume no more, or another mount has taken its place',
+    remedy,
+    about: { services: [service], nodes: [node] },
+  }),
+);
+
 const assign = ({ node, volume }: Doubtful, to: string): string => `skein volume assign --from ${node} ${volume} ${to}`;
 
 const outdated = findingKind(
@@ -84,6 +96,7 @@ export function checkVolumes(view: View): Finding[] {
     !view.skips(service, 'services') && !view.isRemoved(service);
   return [
     ...leftVolumes.filter(isChecked).map((each) => leftBehind(each)),
+    ...(view.snapshot.cluster?.unmountedVolumes ?? []).filter(isChecked).map((each) => unmounted(each)),
     ...doubtfulVolumes.filter(isChecked).map((each) => (each.why === 'newer' ? outdated : beside)(each)),
     ...undeclaredWriters.filter(isChecked).map((each) => twoWriters(each)),
   ];

@@ -47,6 +47,7 @@ import { serviceNeeding } from '../volumes/needs.ts';
 import { checkRemoval, serviceNeedingCopy } from '../volumes/removal.ts';
 import { rollCallObstacle } from '../volumes/roll-call.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
+import { displacedBy, displacementWarning } from '../volumes/unmounted.ts';
 import { nodesOf, whereIs } from '../volumes/whereabouts.ts';
 import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
 import { theCluster } from './cluster.ts';
@@ -308,10 +309,11 @@ export class VolumeControl implements VolumeRequests {
     );
     const isOpen = ifValid((tx) => openSlots(tx, spec).length > 0) === true;
     const mayBeTied = ifValid((tx) => mayGainTie(tx, service, earlier)) === true;
+    const displaces = this.#store.view((tx) => displacedBy(tx, spec).length > 0);
     const addsWriter = ifValid((tx) => addedWriters(tx, spec, this.#now()).length > 0) === true;
     const paths = mounts.map(({ source }) => source).filter(isPath);
     const { inventories } = await this.#ask(signal, {
-      on: () => hasOptions || isOpen || mayBeTied || addsWriter,
+      on: () => hasOptions || isOpen || mayBeTied || addsWriter || displaces,
       paths,
     });
     const ofPlacement = ifValid((tx) => [
@@ -323,6 +325,7 @@ export class VolumeControl implements VolumeRequests {
       const ofWriter = ignoring(['InvalidArgument'], () => writerWarning(tx, spec, inventories, this.#now()));
       const lines = [
         ...(ofWriter ? [ofWriter] : []),
+        ...displacementWarning(tx, spec, inventories),
         ...(hasOptions ? optionWarnings(tx, spec, inventories) : []),
         ...(ofPlacement ?? []).flat(),
         ...(order && order !== orderWarning(tx, before) ? [order] : []),

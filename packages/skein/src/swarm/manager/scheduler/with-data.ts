@@ -5,7 +5,7 @@ import type { ExpectedVolume, Task } from '../../../base/swarmkit/gen/objects_pb
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';
+import { isJob, isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';
 import { donorOf } from '../volumes/adoption.ts';
 import { Undecided } from '../volumes/cases.ts';
 import { claimsIn, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../volumes/claims.ts';
@@ -166,9 +166,10 @@ export class DataPlacement {
   #choose(task: Task, slot: SlotSpec, situation: Situation, closed: ReadonlyMap<string, string>): Placement {
     const { tx, inventories } = situation;
     const follows = mayLeaveData(tx, slot, inventories, this.#now);
-    // With `follow`, constraints count more than another service's data.
+    // With `follow`, a reader's constraints count more than another service's data.
     const hosts = hostsOf(tx, slot, this.#placedWith, inventories).filter(
-      ({ nodeIds }) => !follows || nodeIds.some((id) => !breaksConstraints(tx.get('node', id), slot)),
+      ({ nodeIds }) =>
+        !follows || isJob(slot.service) || nodeIds.some((id) => !breaksConstraints(tx.get('node', id), slot)),
     );
     const unreachable = hosts.map((host) => obstacleOfHost(tx, slot, host)).find(Boolean);
     if (unreachable) return { reason: unreachable };

@@ -6,7 +6,7 @@ import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { createdMs, isAlive, isJob, isWanted, stateOf } from '../tasks.ts';
 import { claimsIn, isCurrent, newClaim } from './claims.ts';
-import { isMovable, serviceName, shares } from './data.ts';
+import { isMovable, mountsOf, serviceName, shares } from './data.ts';
 
 export const runs = (task: Task): boolean => isWanted(task) && isAlive(task);
 
@@ -29,7 +29,9 @@ const keepsVolumes = (tx: ReadTransaction, service: Service, nodeId: string): bo
 
 export function mayHaveSlotVolumes(tx: ReadTransaction, { serviceId, nodeId, status }: Task): boolean {
   const service = tx.get('service', serviceId);
-  return service !== undefined && status?.container?.hasSlotVolumes !== false && keepsVolumes(tx, service, nodeId);
+  return (
+    service !== undefined && status?.container?.slotVolumes?.names.length !== 0 && keepsVolumes(tx, service, nodeId)
+  );
 }
 
 /**
@@ -49,15 +51,34 @@ export function donorsOn(tx: ReadTransaction, nodeId: string): Task[] {
   return tx.tasksByNode(nodeId).filter((task) => mayHaveSlotVolumes(tx, task) && donorOf(tx, task)?.id === task.id);
 }
 
+/** @returns whether the slot's task runs without this anonymous volume: its image has changed, or a mount has taken the place. */
+export function isUnmounted(tx: ReadTransaction, { serviceId, slot, nodeId, volume }: VolumeClaim): boolean {
+  const tasks = tx.tasksByService(serviceId).filter((task) => task.slot === slot && runs(task) && hasRun(task));
+  const lacks = ({ nodeId: place, status, spec }: Task): boolean =>
+    place === nodeId &&
+    status?.container?.slotVolumes?.names.includes(volume) === false &&
+    !mountsOf(spec).some(({ source }) => source === volume);
+  return tasks.length > 0 && tasks.every(lacks);
+}
+
 /** @returns claims for the anonymous volumes in a node's answer that lack one. */
 export function anonymousClaims(tx: ReadTransaction, nodeId: string, { volumes }: Inventory): VolumeClaim[] {
   const owners = [...tx.tasksByNode(nodeId).filter(runs), ...donorsOn(tx, nodeId)];
-  return volumes.flatMap(({ name: volume, slot: label, target }) => {
+  return volumes.flatMap(({ name: volume, slot: label, target, isEmpty }) => {
     const task = label && owners.find((each) => `${each.serviceId}.${each.slot}` === label);
     const service = task && tx.get('service', task.serviceId);
     if (!task || !service || !isMovable(service) || !keepsVolumes(tx, service, nodeId)) return [];
     if (claimsIn(tx).ofVolume(volume).some(isCurrent)) return [];
     const [{ id }, { slot }] = [service, task];
-    return newClaim(tx, { volume, nodeId, service: serviceName(service), slot, serviceId: id, userId: id, target });
+    const claim = newClaim(tx, {
+      volume,
+      nodeId,
+      service: serviceName(service),
+      slot,
+      serviceId: id,
+      userId: id,
+      target,
+    });
+    return isEmpty && isUnmounted(tx, claim) ? [] : claim;
   });
 }

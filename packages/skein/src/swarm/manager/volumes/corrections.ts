@@ -6,7 +6,7 @@ import type { Inventory, NodeVolume, VolumeOrder } from '../../rpc/index.ts';
 import { checkCopy, isSharedStorage } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode } from '../tasks.ts';
-import { anonymousClaims } from './adoption.ts';
+import { anonymousClaims, isUnmounted } from './adoption.ts';
 import { decision } from './cases.ts';
 import {
   claimsIn,
@@ -107,7 +107,13 @@ function withDetails(tx: ReadTransaction, claim: VolumeClaim, copy: NodeVolume |
   const userId = claim.userId || (tx.findByName('service', claim.service)?.id ?? unknownUser);
   if (!copy) return changed(claim, { userId });
   const isScratch = copy.kind === 'free' && !copy.plugin && !isSharedStorage(copy.options.type ?? '');
-  return changed(claim, { userId, kind: kinds[copy.kind], plugin: copy.plugin ?? '', isScratch });
+  return changed(claim, {
+    userId,
+    kind: kinds[copy.kind],
+    plugin: copy.plugin ?? '',
+    isScratch,
+    target: copy.target ?? '',
+  });
 }
 
 /** Only a plain volume on a node of 0.4.0 or later has an identity to compare. */
@@ -115,6 +121,7 @@ function correctionOf(facts: Facts): Correction {
   const { claim, copy, inventory, hasIdentities } = facts;
   if (isPath(claim.volume))
     return { claim: inventory.paths?.[claim.volume] === 'shared' ? changed(claim, { kind: Kind.FREE }) : claim };
+  if (copy?.isEmpty && copy.identity?.data === claim.data && isUnmounted(facts.tx, claim)) return forget;
   if (claim.kind !== Kind.LOCAL) return copy || isInUse(facts) ? { claim } : forget;
   // The copy gets its identity when its node has been upgraded.
   if (copy && !hasIdentities) return { claim: claim.data === '' ? claim : changed(claim, { need: Need.CHOSEN }) };
@@ -126,7 +133,9 @@ function correctionOf(facts: Facts): Correction {
 const ofCurrent = decision<Facts, Correction>(
   "What does a node's answer do to a current claim?",
   {
-    'the claim learns the identity': ({ claim, identity }) => identity && claim.data === '' && settled(claim, identity),
+    // A backup may be from before the node's first answer, and the copy may have made way for another slot's since.
+    'the claim learns the identity': ({ claim, identity }) =>
+      identity && claim.data === '' && (isOfSuccessor(claim, identity) ? { claim } : settled(claim, identity)),
     // With a successor, the claim keeps its generation. So the copy that has replaced this one outranks it.
     'the disk has the claimed data': ({ claim, identity }) =>
       identity?.data === claim.data &&
@@ -225,6 +234,13 @@ function settled(claim: VolumeClaim, identity: VolumeIdentity): Correction {
     }),
   };
 }
+
+const isOfSuccessor = (claim: VolumeClaim, { generation, writers }: VolumeIdentity): boolean =>
+  isOwner(claim) &&
+  claim.generation > 0 &&
+  generation > claim.generation &&
+  writers?.[slotName(claim)] === undefined &&
+  writers !== undefined;
 
 const isOwner = (claim: VolumeClaim): boolean => isWriter(claim) && claim.service !== '';
 

@@ -49,10 +49,13 @@ function refusalOf(known: Knowledge, expected: Expected, nodeId: string): Refusa
   if (newerThan(claimsIn(known.tx), expected)) return { fault: 'replaced', text: 'is not the newest copy' };
   const refusal = refusalOfDisk(known, expected, nodeId);
   if (refusal) return refusal;
-  // A newer copy waits for the user's choice, unless a slot has written to it all along.
+  // A newer copy waits for the user's choice, unless a slot has written to it all along, or was assigned to it since.
   const here = claimsOn(known.tx, expected.volume, nodeId);
   const written = here.filter(isCurrent).filter(isWriter);
-  const isRival = here.some(({ state, data }) => state === State.NEWER && !written.some((each) => each.data === data));
+  const isRival = here.some(
+    ({ state, data, generation }) =>
+      state === State.NEWER && !written.some((each) => each.data === data || each.generation > generation),
+  );
   return isRival ? { fault: 'lost', text: 'is newer than the copy that its service has' } : undefined;
 }
 

@@ -1,4 +1,5 @@
 /** Finds the nodes that have a slot's data. */
+import { stackLabel } from '../../../base/policy/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
@@ -6,7 +7,7 @@ import { isJob, isOnNode, satisfiesPlacement } from '../tasks.ts';
 import { askUser, decision } from './cases.ts';
 import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeList, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
-import { bindsOf, dataOf, mountsOf, type SlotSpec, serviceName, shares, stillWrites, ties } from './data.ts';
+import { bindsOf, dataOf, mountsOf, type SlotSpec, serviceName, shares, stackOf, stillWrites, ties } from './data.ts';
 import { fellowWriters, nodesOfFellows, sharedWith } from './fellows.ts';
 import { explainSeveral, type Host, hostsOf } from './guests.ts';
 import { nodesWithServer, onServers } from './servers.ts';
@@ -90,6 +91,8 @@ interface Heritage {
   /** The slot has to run beside the other writers. */
   readonly mustJoin: boolean;
   readonly onlyReads: boolean;
+  /** For a stack's external volume: the nodes on which other services write it. */
+  readonly ofOthers: readonly string[];
 }
 
 function inherited(
@@ -123,9 +126,17 @@ function inherited(
     fits: (nodeId) => !closed.includes(nodeId) && !breaksConstraints(tx.get('node', nodeId), slot),
     mustJoin: (shares(service) || fellows.length > 0) && !copies.some(({ kind }) => kind === 'free'),
     onlyReads: role === Role.READER,
+    ofOthers: isExternal(slot, volume)
+      ? [...new Set(taken.filter((user) => user.service !== serviceName(service)).map(idOf))]
+      : [],
   });
   return homes.map((home) => ({ ...home, volume }));
 }
+
+/** Both clients label the mounts of a stack's own volumes. */
+const isExternal = ({ service, spec }: SlotSpec, volume: string): boolean =>
+  stackOf(service) !== undefined &&
+  mountsOf(spec).some(({ source, volumeOptions }) => source === volume && !volumeOptions?.labels[stackLabel]);
 
 const isLater = ({ identity: a }: Copy, { identity: b }: Copy): boolean =>
   a !== undefined && a.data === b?.data && a.generation > b.generation;
@@ -150,6 +161,8 @@ const homeOfNewSlot = decision<Heritage, Omit<Home, 'volume'>[]>(
     'the files that the slot reads are on a node that it excludes': ({ onlyReads, filled }) =>
       onlyReads && among('found', filled),
     'a node has an empty copy, or a reader': ({ all, fits }) => among('preferred', all.filter(fits)),
+    // The slot then waits, and its reason names the other writer.
+    'the volume is external, so the slot must not get a new one': ({ ofOthers }) => among('known', ofOthers),
     'the writers that the slot shares with are on a node that it excludes': ({ mustJoin, written }) =>
       mustJoin && among('known', written),
     'no copy is meant for the slot, so it gets a new one': ({ all, fits }) => !all.some(fits) && [],

@@ -2,11 +2,14 @@
 import { originalName } from '../../../base/containers/volume-identity.ts';
 import type { ClusterVolume } from '../../../base/engine-api/index.ts';
 import { SkeinError } from '../../../base/index.ts';
+import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { NodeVolume } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
+import { isUnmounted } from './adoption.ts';
 import { askUser, decision } from './cases.ts';
-import { moveOf } from './claims.ts';
+import { claimsOn, moveOf } from './claims.ts';
 import { copyIn, type Inventories } from './copies.ts';
+import { userOf } from './data.ts';
 import { tasksUsing } from './groups.ts';
 import { listCopies } from './listing.ts';
 import { nameOfSlot } from './move-plan.ts';
@@ -52,6 +55,10 @@ export function serviceNeedingCopy(tx: ReadTransaction, place: Place): string | 
   if (copy && copy.kind !== 'local' && !copy.plugin) return undefined;
   const wasUsed = copy?.identity !== undefined || originalName(place.volume) !== place.volume;
   if (state === 'untracked' && (!wasUsed || copy?.isEmpty)) return undefined;
+  const claims = claimsOn(tx, place.volume, place.nodeId);
+  // An empty volume may stand in for one whose disk is missing.
+  const isVoid = (claim: VolumeClaim): boolean => claim.data === copy?.identity?.data && !userOf(tx, claim);
+  if (copy?.isEmpty && claims.length > 0 && claims.every(isVoid)) return undefined;
   return serviceNeeding(tx, place.volume, copy?.slot);
 }
 
@@ -63,7 +70,8 @@ const verdictOn = decision<Facts, 'disk' | 'claims' | SkeinError>(
     'it is being moved': ({ tx, volume, nodeId }) =>
       moveOf(tx, volume, nodeId) && conflict(`volume ${volume} is being moved: wait for that`),
     'a task uses it': ({ tx, volume, node, nodeId }) => {
-      const [task] = tasksUsing(tx, nodeId, [volume]);
+      const isLeft = claimsOn(tx, volume, nodeId).some((claim) => isUnmounted(tx, claim));
+      const [task] = isLeft ? [] : tasksUsing(tx, nodeId, [volume]);
       return task && conflict(`${nameOfSlot(task).Name} uses volume ${volume} on ${node}: stop it first`);
     },
     'a service may need its data': (facts) => {

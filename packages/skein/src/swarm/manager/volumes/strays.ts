@@ -11,6 +11,7 @@ import {
   claimsOn,
   hows,
   isCurrent,
+  isWriter,
   maximumClaims,
   moveOf,
   Need,
@@ -62,7 +63,8 @@ export function strayClaims(
       ...current.filter((claim) => !isClaimed && claim.data === data),
       // In a generation that the store has forgotten, the owner may have joined the copy of another slot.
       ...current.filter(
-        (claim) => claim.generation > 0 && claim.nodeId !== nodeId && slotName(claim) === identity.owner,
+        (claim) =>
+          isWriter(claim) && claim.generation > 0 && claim.nodeId !== nodeId && slotName(claim) === identity.owner,
       ),
     ],
     forgotten: current.some((claim) => slotName(claim) === identity.owner) ? undefined : slotOf(identity.owner, label),
@@ -102,7 +104,10 @@ function writersClaims(
     const current = claims.find(isCurrent);
     if (claims.some((claim) => claim.nodeId === nodeId)) return [];
     if (!current) return { ...slot, userId: unknownUser, startedIn };
-    return (current.startedIn || current.generation) < startedIn ? { ...slot, state: State.NEWER } : [];
+    // A slot that only reads now has gone to another service's data.
+    return isWriter(current) && (current.startedIn || current.generation) < startedIn
+      ? { ...slot, state: State.NEWER }
+      : [];
   });
 }
 

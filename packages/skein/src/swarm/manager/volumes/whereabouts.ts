@@ -4,7 +4,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode } from '../tasks.ts';
 import { decision } from './cases.ts';
-import { claimsIn, isCurrent, isOrdered, isPath, isStale, Kind, Role } from './claims.ts';
+import { claimsIn, isCurrent, isOrdered, isPath, isStale, Kind, Role, State } from './claims.ts';
 import { copyIn, type Inventories, wasRemoved } from './copies.ts';
 import { countsFor, kindOf, mountsOf, serviceName, stillWrites } from './data.ts';
 import { writtenAround } from './paths.ts';
@@ -59,8 +59,10 @@ export function whereIs(tx: ReadTransaction, question: Question): readonly Sourc
   const isOnlyOnServer = valid.every((claim) => isOfServer(claim) || isShared(inventories, claim));
   const claimed = asker && isOnlyOnServer ? [] : valid;
   const isWriting = (source: Source): boolean => source.role === Role.WRITER && isPresent(tx, source);
+  // A task waits for the user's choice instead.
+  const newer = asker ? [] : known.filter(({ state }) => state === State.NEWER);
   return sourcesOf({
-    writing: [...claimed.filter(isWriting), ...ofGlobalServices(tx, volume).filter(concerns)],
+    writing: [...claimed.filter(isWriting), ...newer, ...ofGlobalServices(tx, volume).filter(concerns)],
     starting: placed(volume)
       .map((user) => ({ ...user, volume }))
       .filter((source) => concerns(source) && isWriting(source) && !isShared(inventories, source)),
