@@ -52,6 +52,12 @@ test('mounts find their data', { timeout: 400_000, concurrency: true }, async (c
       }
       await sh('skein service scale -d one=0; skein service update -q --force --replicas 1 one');
       assert.equal(await inTask('one', 'cat /data/f'), 'rows');
+      const said = await sh('skein service update -q --mount-add src=late,dst=/data one');
+      const [remedy = ''] = /skein service update --mount-add [^;]+/.exec(said) ?? assert.fail(said);
+      const { stdout } = await cluster.runAsync('node1', 'skein doctor --only services');
+      assert.match(stdout, /one.1 runs without the files that it had/);
+      await sh(remedy);
+      assert.equal(await inTask('one', 'cat /data/f'), 'rows');
     }),
 
     context.test('containers and jobs get the data of a service on another node, or fail', async () => {
@@ -70,6 +76,12 @@ test('mounts find their data', { timeout: 400_000, concurrency: true }, async (c
         /WARNING: a service has the data of volume data on node2/,
       );
       await sh(`mkdir ${srv}/db`);
+      assert.match(await sh(`docker run --rm -v ${srv}:/data ubuntu true`), /WARNING: a service has the data of path/);
+      const lost = '--mode replicated-job --mount src=data,dst=/data,ro --mount type=bind,src=/nowhere,dst=/b';
+      await fails(
+        `${job('lost', lost)} || { docker service rm lost; exit 1; }`,
+        /job \w+ has failed on node2: .*nowhere/,
+      );
       const bind = `--mode replicated-job --mount type=bind,src=${srv}/db,dst=/data,readonly`;
       assert.equal(await sh(job('files', bind)), 'rows');
       await fails(job('far', `${bind} --constraint node.role==manager`), /on node2, so the task would miss data/);

@@ -40,7 +40,7 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   ended: ['skein/src/net/balancer/services/cluster-services.ts', 'this.#endedTasks.size === 0', 'true'],
   names: ['gossip/src/networkdb/newcomers.ts', 'if (each !== newest) this.#end(each);', 'if (false) this.#end(each);'],
   addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
-  database: ['skein/src/swarm/spec/volumes.ts', "(waits ? 'wait' : 'follow')", "'follow'"],
+  database: ['skein/src/swarm/spec/volumes.ts', "(waitsByDefault ? 'wait' : 'follow')", "'follow'"],
   writers: ['skein/src/tasks/executor/exclusive-slots.ts', 'other of this.#runtime.running()', 'other of []'],
   // Any drain counts as the user's word that the host is off.
   plugins: [

@@ -1,14 +1,20 @@
 /** Two managers of 0.5.0 are upgraded, and one goes back. Connections stay open, and a project keeps its images and data. */
 import { test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
-import { Cluster } from '../support/cluster.ts';
-import { commandOf } from '../support/upgrade.ts';
+import { Cluster, eventually } from '../support/cluster.ts';
+import { commandOf, patienceMs, shell } from '../support/upgrade.ts';
 import { Project, watchFacts } from '../support/upgrade-next.ts';
 import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
 test('a swarm of 0.5.0 is upgraded', async (context) => {
   await using cluster = await Cluster.start('upgrade-sixth', 2, { skein: commandOf('0.5.0'), managers: 2 });
   await startWorkload(cluster);
+  // A service without a label, whose anonymous volume 0.5.0 would empty in an update.
+  const flags = '--detach --no-resolve-image --stop-signal KILL --constraint node.hostname==node2 --mount dst=/data';
+  shell(cluster, 'node1', `docker service create ${flags} --name lasting ubuntu sleep infinity`);
+  const inTask = (line: string) =>
+    shell(cluster, 'node2', `docker exec $(docker ps -qf name=^lasting) sh -c '${line}'`);
+  await eventually('the task writes', () => inTask('echo rows | tee /data/f') === 'rows', patienceMs);
   const project = new Project(cluster, '0.5.0');
   const assertKeepsFacts = await watchFacts(cluster);
   const assertChanges = await watchManagers(cluster);
@@ -18,6 +24,12 @@ test('a swarm of 0.5.0 is upgraded', async (context) => {
 
   await context.test('the facts keep their entries', assertKeepsFacts);
   await project.deployAgain(context);
+  await context.test('a task of 0.5.0 passes its anonymous volume on', async () => {
+    shell(cluster, 'node1', 'docker service update --detach --env-add V=2 lasting');
+    await eventually('the next task reads', () => inTask('echo $V $(cat /data/f)') === '2 rows', patienceMs);
+    shell(cluster, 'node1', 'docker service rm lasting');
+    await eventually('it has gone', () => shell(cluster, 'node2', 'docker ps -qf name=^lasting') === '', patienceMs);
+  });
 
   await context.test('node1 goes back as the manual says', async () => {
     await assertChanges('node1', '0.5.0');

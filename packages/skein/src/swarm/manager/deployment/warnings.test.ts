@@ -4,6 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import { seededRandom } from '../../../../../gossip/src/simulation/seeded-random.ts';
 import { EndpointSpecSchema, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
+  FenceSchema,
   Mount_VolumeOptionsSchema,
   NodeStatus_State,
   PlacementSchema,
@@ -35,10 +36,12 @@ const nfs = { volumeOptions: { driverConfig: { options: { type: 'nfs', device: '
 const onNfs: Change = (spec) => Object.assign(mountOf(spec), mountOf(withVolumes('', ['on-nfs'], { mount: nfs })));
 const ofCompose: Options = { policy: 'share', mount: { bindOptions: { createMountpoint: true } } };
 
-/** Turns the service's host off. @returns whether the service runs elsewhere then. */
+/** Turns the service's host off, which its witnesses confirm. @returns whether the service runs elsewhere then. */
 async function failsOver(swarm: DeployingSwarm, name: string): Promise<boolean> {
   const [home = assert.fail(swarm.ps(name))] = swarm.where(name);
   swarm.setState(home, NodeStatus_State.DOWN);
+  const fence = create(FenceSchema, { armedIds: swarm.tasks().map(({ id }) => id), isClosed: true });
+  swarm.changeNode(home, ({ status }) => Object.assign(status ?? {}, { fence }));
   await swarm.pass(2 * restartTicks);
   return swarm.where(name).some((nodeId) => nodeId !== home);
 }

@@ -39,7 +39,8 @@ const wishes = fc.record({
   parallelism: fc.nat(2),
   pauses: fc.boolean(),
   nameless: fc.boolean(),
-  volume: fc.constantFrom('', '', 'data'),
+  // The volume model has the slots that meet at one volume.
+  volume: fc.constantFrom('', '', '{{.Service.Name}}-{{.Task.Slot}}'),
   failover: fc.constantFrom('', '', '', 'fast', 'patient', 'never'),
 });
 type Wishes = typeof wishes extends fc.Arbitrary<infer W> ? W : never;

@@ -88,17 +88,22 @@ test('a forgotten service waits for its copy, although another one has taken tha
 });
 
 test('after a restore, each writer that has joined a copy since the backup waits for it', async () => {
-  await using swarm = await Swarm.with({ policy: 'follow', replicas: 2 });
-  await swarm.deploy(withVolumes('other', ['data'], { policy: 'follow', change: constrain('node.id==n3') }));
-  await swarm.scale(0n);
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  await swarm.deploy(withVolumes('second', ['data'], { policy: 'follow', change: constrain('node.id!=n1') }));
+  await swarm.deploy(
+    withVolumes('other', ['data'], { policy: 'follow', change: constrain('node.id!=n1', 'node.id!=n2') }),
+  );
+  const scale = async (replicas: bigint): Promise<string> => {
+    for (const name of ['db', 'second'])
+      swarm.update(swarm.id(name), (spec) => Object.assign(spec.mode.value ?? {}, { replicas }));
+    await swarm.pass(2 * restartTicks);
+    return `${swarm.ps()}\n${swarm.ps('second')}`;
+  };
+  await scale(0n);
   const restore = swarm.backUp();
   for (const id of ['n1', 'n2']) swarm.setHost(id, 'off');
-  await swarm.scale(2n);
-  await swarm.pass(restartTicks);
-  assert.match(swarm.ps(), /^n3 RUNNING.*\nn3 RUNNING/);
+  assert.match(await scale(1n), /^n3 RUNNING.*\nn3 RUNNING/);
   await restore();
   for (const id of ['n1', 'n2']) swarm.setHost(id, 'up');
-  await swarm.scale(2n);
-  await swarm.pass(restartTicks);
-  assert.match(swarm.ps(), /^PENDING .* host-n3 has a newer one.*\nPENDING .* host-n3 has a newer one/);
+  assert.match(await scale(1n), /^PENDING .* host-n3 has a newer one.*\nPENDING .* host-n3 has a newer one/);
 });

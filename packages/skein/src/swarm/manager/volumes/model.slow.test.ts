@@ -6,38 +6,51 @@ import { syncBuiltinESMExports } from 'node:module';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../../gossip/src/simulation/seeded-random.ts';
 import { isLong, testSeed } from '../../../base/testing.ts';
+import { setImage } from '../testing/cluster.ts';
+import { restartTicks, Swarm, signal } from '../testing/database-swarm.ts';
 import { History } from '../testing/volume-model/history.ts';
 import { excuses, rules, Tally } from '../testing/volume-model/tally.ts';
+import { emptyDisk } from '../testing/volume-nodes.ts';
+import { constrain, withVolumes } from '../testing/volume-specs.ts';
 import { writersQuestion } from '../writers/rule.ts';
 import { caseCounts, unknownCase } from './cases.ts';
 
 const histories = isLong ? 10_000 : 100;
 /** Together, these reach every case, of which some occur once in thousands of histories. After a change, look for others. */
-const rareSeeds = [
-  2178, 2125, 2994, 3748, 4613, 5370, 8201, 8305, 8430, 9129, 9278, 9729, 9896, 11169, 11675, 13272, 3036, 3088, 3117,
-  4417, 8303, 11347,
-];
+const rareSeeds = [10, 24, 152, 183, 209, 389, 445, 454, 754, 765, 820, 2154, 2228, 3131, 6039, 40811];
 
 const fixedSeeds = [
-  // After a restore, a container without a daemon writes between the placement and the start of its successor.
-  1168030258,
-  // A restored store gives a running task to another node.
-  1168031595,
-  // One of two writers is removed between the placement and the start of a job.
-  1511205642,
-  // A node goes off after `assign --empty` is stored, and before it has forgotten its missing disk.
-  297228988,
-  // A move follows `assign` at once. Then a backup from before the service is restored, and the copy's node falls silent.
-  790652469,
-  // After a failover, the user resets the database, and it returns to the node with the copy that it had left.
-  790652651,
-  // After a restore, a move and `assign` put the two volumes of a slot with `follow` on different nodes.
-  790654123,
-  // A new replica joins the new volume of another one that fails over.
-  1847828181,
-  // An update places a task on another node while its predecessor is failing over.
-  425394711,
+  // The user assigns a copy for which another slot still waits, and the slot with `follow` has to take it.
+  1773,
+  // A backup has a claim without an identity, and another slot's copy is in its place by the restore.
+  2681,
+  // A container mounts a copy that a restored store has found to be outdated.
+  11445,
+  // A job with `follow` has a constraint that keeps it from the data.
+  325,
 ];
+
+/** Histories reach the cases of these two stories less than once in ten thousand. */
+async function moveToMissingCopy(): Promise<void> {
+  await using swarm = await Swarm.with();
+  await swarm.deploy(withVolumes('other', ['data']));
+  swarm.control.removeService(swarm.id());
+  await swarm.pass(restartTicks);
+  swarm.nodes.get('n1').disk = emptyDisk();
+  const move = swarm.volumes.startMove({ Volume: 'data', Node: 'n1', From: 'n2' }, signal);
+  await assert.rejects(swarm.finish(move), /data of db.1 is missing on host-n1/);
+}
+
+async function restartOnLeftCopy(): Promise<void> {
+  await using swarm = await Swarm.with({ policy: 'follow' });
+  const change = constrain('node.id==n1');
+  await swarm.deploy(withVolumes('reader', ['data'], { policy: 'follow', mount: { readOnly: true }, change }));
+  swarm.update(swarm.id(), constrain('node.id==n2'));
+  await swarm.pass(restartTicks);
+  swarm.update(swarm.id('reader'), (spec) => setImage(spec, 'reader:2'));
+  await swarm.pass(restartTicks);
+  assert.deepEqual(await swarm.ls(), ['data n1 current', 'data n2 current', 'data.replaced n1 untracked']);
+}
 
 async function play(seed: number, tally: Tally): Promise<void> {
   const [random, ids, { randomBytes }] = [seededRandom(seed), seededRandom(~seed), crypto];
@@ -71,6 +84,8 @@ test(`${histories} histories keep the rules, and each case of the decisions runs
     await play(seed, tally);
     for (const [name, count] of cases()) if (count > 0 && !seeds.has(name)) seeds.set(name, seed);
   }
+  await moveToMissingCopy();
+  await restartOnLeftCopy();
   for (const line of tally.lines()) t.diagnostic(line);
   for (const [name, count] of cases())
     t.diagnostic(`${name}: ${count}${count ? `, first in seed ${seeds.get(name)}` : ''}`);

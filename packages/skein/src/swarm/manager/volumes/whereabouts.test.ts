@@ -17,7 +17,13 @@ import { DeployingSwarm, nodeIds, restartTicks, signal } from '../testing/deploy
 import { type Change, constrain, containerOf, label, withVolumes } from '../testing/volume-specs.ts';
 
 const on = (nodeId: string): Change => constrain(`node.id==${nodeId}`);
-const inStack = label('com.docker.stack.namespace', 'shop');
+const stackLabel = 'com.docker.stack.namespace';
+const withExternalVolumes = label(stackLabel, 'shop');
+const inStack: Change = (spec) => {
+  withExternalVolumes(spec);
+  for (const mount of containerOf(spec.task).mounts)
+    mount.volumeOptions = create(Mount_VolumeOptionsSchema, { labels: { [stackLabel]: 'shop' } });
+};
 const asJob: Change = (spec) => {
   spec.mode = {
     case: 'replicatedJob',
@@ -246,4 +252,18 @@ test('without a manager, a container gets only a volume that exists on purpose',
     (local) => judgeMount({ volume: 'data', isReadOnly: false, local, holders: 'timeout' }) instanceof SkeinError,
   );
   assert.deepEqual(verdicts, [true, true, false, false, false]);
+});
+
+test('a stack waits for an external volume that another service writes, and its empty copy outranks nothing', async () => {
+  await using swarm = await withDatabase('data');
+  await swarm.deploy(writer('shop_backup', ['data'], withExternalVolumes));
+  await swarm.pass(5);
+  assert.match(swarm.ps('shop_backup'), /volume data on host-n2 belongs to db.1.*read-only/);
+  await swarm.deploy(writer('tool', ['data']));
+  await swarm.change('tool', (spec) => Object.assign(containerOf(spec.task).mounts[0] ?? {}, { readOnly: true }));
+  await swarm.pass(restartTicks);
+  await swarm.restartLoops();
+  await swarm.change('db', (spec) => setImage(spec, 'db:2'));
+  await swarm.pass(restartTicks);
+  assert.deepEqual([where(swarm, 'db'), where(swarm, 'tool')], [['n2'], ['n2']]);
 });

@@ -5,7 +5,7 @@
 import { isRetired } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
-import { newVolume, satisfiesPlacement } from '../../tasks.ts';
+import { isOnNode, newVolume, satisfiesPlacement } from '../../tasks.ts';
 import { moveOf } from '../../volumes/claims.ts';
 import type { TestCluster } from '../cluster.ts';
 import type { FakeNodes, FakeVolume } from '../volume-nodes.ts';
@@ -41,6 +41,8 @@ export interface Write {
 /** The facts at the moment when a task got its node. */
 interface Placement {
   readonly task: Task;
+  /** The nodes that met its constraints. */
+  readonly allowed: readonly string[];
   /** Its slot and node. */
   readonly home: string;
   /** The number of the last write until then. */
@@ -152,6 +154,9 @@ export class Causes {
     for (const last of owed) if (this.isOutOfReach(last)) this.#missed.add(last);
     return {
       task,
+      allowed: this.#world.store
+        .view((tx) => tx.list('node'))
+        .flatMap((node) => (satisfiesPlacement(node, task.spec) ? node.id : [])),
       home: homeOf(task),
       writes: this.#all.length,
       owed,
@@ -169,6 +174,10 @@ export class Causes {
       this.#forgotten.has(keyOf(last.task)) &&
       !holders.some(([id, copy]) => (copy?.identity && this.#heard.has(copy)) || this.#canTell(id, last.volume, copy))
     );
+  }
+
+  nodesAllowedFor(task: Task): readonly string[] {
+    return this.#placementOf(task).allowed;
   }
 
   /** @returns the last writes when the task got its node. */
@@ -199,15 +208,19 @@ export class Causes {
   }
 
   /** @returns whether a manager could have seen the write in a valid copy, on a node that could run the task. */
-  #isAtHand(last: Write, { spec }: Task): boolean {
+  #isAtHand(last: Write, { spec, serviceId, slot }: Task): boolean {
     const world = this.#world;
+    // It would be a second writer beside another replica.
+    const taken = world.store
+      .view((tx) => tx.tasksByService(serviceId))
+      .flatMap((other) => (other.slot !== slot && writes(other) && isOnNode(other) ? other.nodeId : []));
     return this.#holders(last).some(([id, copy]) => {
       const upMs = world.clock.elapsed() - (this.#returnedAt.get(id) ?? Number.NEGATIVE_INFINITY);
       const isValid =
         copy?.identity && !copy.identity.successor && world.nodes.get(id).volumes.get(last.volume) === copy;
       const [node, move] = world.store.view((tx) => [tx.get('node', id), moveOf(tx, last.volume, id)] as const);
       const isOpen = node?.spec?.availability === NodeSpec_Availability.ACTIVE && satisfiesPlacement(node, spec);
-      return world.isUp(id) && upMs > answerMs && isValid && isOpen && !move;
+      return world.isUp(id) && upMs > answerMs && isValid && isOpen && !move && !taken.includes(id);
     });
   }
 }

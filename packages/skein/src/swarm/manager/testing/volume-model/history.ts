@@ -1,6 +1,8 @@
 /** For tests: plays what users and their machines do to a database, at random. */
 import { create } from '@bufbuild/protobuf';
 import { isRetired, originalName } from '../../../../base/containers/volume-identity.ts';
+import { hasCode } from '../../../../base/index.ts';
+import { stackLabel } from '../../../../base/policy/index.ts';
 import type { Service, Task, VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
 import {
   NodeSpec_Availability,
@@ -20,7 +22,7 @@ import { claimsIn, isCurrent, isLegal, isPath, isUnderWay, movesIn, Phase, State
 import { isPrunable } from '../../volumes/needs.ts';
 import { setImage } from '../cluster.ts';
 import { emptyDisk, type FakeDisk, type FakeVolume } from '../volume-nodes.ts';
-import { constrain, taskOf, withVolumes } from '../volume-specs.ts';
+import { constrain, label, taskOf, withVolumes } from '../volume-specs.ts';
 import { followAdvice, type Hands } from './advice.ts';
 import { slotOf, writes } from './causes.ts';
 import { askForNfs, type Form, forms, imageVolumeOf } from './forms.ts';
@@ -202,7 +204,9 @@ export class History {
     if (name !== 'db' && (sources.length === 0 || (!isGuest && (isShared || this.#wantsNfs)))) return;
     const spec = withVolumes(name, [...sources], { policy: this.#policy, mount: { readOnly: isGuest } });
     if (this.#wantsNfs) askForNfs(spec);
-    if (name === 'other' && this.#world.draw(3) === 0) constrain(`node.id!=${this.#pick(nodeIds)}`)(spec);
+    if (name !== 'db' && this.#world.draw(3) === 0) constrain(`node.id!=${this.#pick(nodeIds)}`)(spec);
+    // Its volumes are external.
+    if (name === 'other' && this.#world.draw(6) === 0) label(stackLabel, 'tools')(spec);
     const order = this.#pick([UpdateConfig_UpdateOrder.STOP_FIRST, UpdateConfig_UpdateOrder.START_FIRST]);
     if (name === 'job') {
       spec.mode = {
@@ -373,7 +377,10 @@ export class History {
     const copy = node.volumes.get(volume) ?? this.#unmounted.get(nodeId)?.volumes.get(volume);
     world.command(`rm ${volume} on ${nodeId}${force ? ' by force' : ''}`, async (signal) => {
       const seen = world.ledger.reachable();
-      await world.volumes.remove(volume, nodeId, signal, force);
+      await world.volumes.remove(volume, nodeId, signal, force).catch((refusal: unknown) => {
+        if (hasCode(refusal, 'Conflict')) world.ledger.kept(copy);
+        throw refusal;
+      });
       if (force) world.ledger.giveUp(volume);
       // The swarm only forgets the copy of a removed node.
       else if (copy && (node.volumes.get(volume) !== copy || !this.#hasNode(nodeId)))

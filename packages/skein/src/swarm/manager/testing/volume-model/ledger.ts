@@ -2,8 +2,8 @@
 import { isRetired, lastGeneration, originalName } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
-import { satisfiesPlacement } from '../../tasks.ts';
-import { serviceName } from '../../volumes/data.ts';
+import { isPath } from '../../volumes/claims.ts';
+import { serviceName, waitsByDefault } from '../../volumes/data.ts';
 import type { FakeDisk, FakeNode, FakeVolume } from '../volume-nodes.ts';
 import { Causes, keyOf, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
 import { imageVolumeOf } from './forms.ts';
@@ -17,6 +17,8 @@ export class Ledger {
   readonly #last = new Map<string, Write>();
   /** Containers whose writes the user has given up, because their host did not hear of that. */
   readonly #disowned = new Set<string>();
+  /** The writers that have got a node, oldest first. */
+  readonly #begun: Pick<Write, 'slot' | 'task' | 'volume'>[] = [];
   readonly #alone = new Set<string>();
   /** Copies whose data a finished move has taken to another node, with that node and its disk. */
   readonly #moved = new WeakMap<FakeVolume, { node: FakeNode; disk: FakeDisk }>();
@@ -28,6 +30,14 @@ export class Ledger {
 
   constructor(world: World) {
     this.#world = world;
+    // Before `Causes`, which asks what is owed to the guests of the same commit.
+    world.store.watch((events) => {
+      for (const { table, object, previous } of events) {
+        const task = object as Task;
+        if (table === 'task' && task.nodeId !== '' && (previous as Task | undefined)?.nodeId === '' && writes(task))
+          this.#begun.push(...volumesOf(task).map((volume) => ({ slot: slotOf(task), task, volume })));
+      }
+    });
     this.causes = new Causes(world, this.#all, (task) => volumesOf(task).flatMap((volume) => this.#owed(task, volume)));
     world.nodes.onOverwrite = (volume, copy) => this.removed('a move', volume, copy);
   }
@@ -53,7 +63,8 @@ export class Ledger {
   start(task: Task, running: readonly Task[]): void {
     const world = this.#world;
     const service = world.store.view((tx) => tx.get('service', task.serviceId));
-    const policy = service && (service.spec?.annotations?.labels['skein.volumes'] ?? 'default');
+    const label = service?.spec?.annotations?.labels['skein.volumes'];
+    const policy = service && (label ?? (world.store.view(waitsByDefault) ? 'default' : 'follow'));
     const [slot, copies] = [slotOf(task), volumesOf(task).map((volume) => this.#copy(task.nodeId, volume))];
     world.note(`${slot} starts on ${task.nodeId} with ${copies.map((copy) => copy?.writes.at(-1))}`);
     const isAlone = policy !== 'share' && policy !== 'follow';
@@ -175,7 +186,7 @@ export class Ledger {
     return (copy) => {
       // A service may have begun to write meanwhile.
       const lacking = this.#owed(undefined, volume).find(
-        (last) => owed.some((each) => each.slot === last.slot) && !this.#has(copy, last),
+        (last) => owed.some((each) => each.slot === last.slot) && !this.#isLeaving(last) && !this.#has(copy, last),
       );
       const excuse = lacking && this.causes.isOutOfReach(lacking) && 'outOfReach';
       if (owed.length > 0) this.judge('container', lacking && `it lacks write ${lacking.number} of ${volume}`, excuse);
@@ -185,7 +196,10 @@ export class Ledger {
   /** Call it for each reader that runs when all is repaired. */
   reads(task: Task): void {
     for (const volume of volumesOf(task)) {
-      const owed = this.#owed(task, volume).filter((last) => this.#isPresent(last));
+      const allowed = isPath(volume) ? this.causes.nodesAllowedFor(task) : undefined;
+      const owed = this.#owed(task, volume).filter(
+        (last) => this.#isPresent(last) && (allowed?.includes(last.task.nodeId) ?? true),
+      );
       const isAway = !this.#latest(volume).some(({ number }) =>
         this.#copy(task.nodeId, volume)?.writes.includes(number),
       );
@@ -205,19 +219,31 @@ export class Ledger {
   #findsHostsWrites(task: Task, policy: string | undefined, volume: string): void {
     const owed = this.causes.owedTo(task).filter((last) => last.volume === volume && this.#isStillOwed(last));
     const lacking = owed.filter((last) => !this.#has(this.#copy(task.nodeId, volume), last));
-    // A constraint that leaves one node is the user's choice of a copy.
-    const nodes = this.#world.store.view((tx) => tx.list('node')).filter((node) => satisfiesPlacement(node, task.spec));
-    const needsAll = task.jobIteration !== undefined && nodes.length > 1;
+    // Constraints choose a copy if they leave one node. For a reader of a path, no program knows whether the user copies the files.
+    const allowed = this.causes.nodesAllowedFor(task);
+    const isAway = isPath(volume) && !task.jobIteration && !owed.some((last) => allowed.includes(last.task.nodeId));
+    const isChosen = allowed.length === 1 || isAway;
+    const needsAll = task.jobIteration !== undefined && !isChosen;
     const copy = this.#copy(task.nodeId, volume);
     const hasOne =
       lacking.length < owed.length ||
       this.#latest(volume).some(({ number }) => copy?.writes.includes(number)) ||
-      (nodes.length === 1 && Boolean(copy?.writes.length));
+      ((isChosen || this.#hasWriterOn(task.nodeId, volume)) && Boolean(copy?.writes.length));
     const faults = needsAll || !hasOne ? lacking : [];
     const excuses = faults.map((last) => this.causes.excuse(task, policy, last));
     const last = faults[excuses.indexOf(undefined)] ?? faults[0];
     const violation = last && `${slotOf(task)} starts without write ${last.number} of ${volume}`;
     if (owed.length > 0) this.judge('hostsData', violation, !excuses.includes(undefined) && excuses[0]);
+  }
+
+  /** @returns whether the slot's next task has got another node. */
+  #isLeaving({ slot, task }: Pick<Write, 'slot' | 'task'>): boolean {
+    return this.#begun.findLast((each) => each.slot === slot)?.task.nodeId !== task.nodeId;
+  }
+
+  /** Its disk may have gone back to a snapshot. */
+  #hasWriterOn(nodeId: string, volume: string): boolean {
+    return this.#latest(volume).some((last) => last.task.nodeId === nodeId && !this.#isLeaving(last));
   }
 
   #isStillOwed = ({ slot, volume }: Write): boolean => this.#last.has(`${slot} ${volume}`);
@@ -233,7 +259,8 @@ export class Ledger {
   #owed(task: Task | undefined, volume: string): Write[] {
     const all = [...this.#last.values()].filter((each) => each.volume === volume);
     if (task && writes(task)) return all.filter(({ slot }) => slot === slotOf(task));
-    return this.#latest(volume).length > 0 ? all.filter((last) => this.#isPresent(last)) : all;
+    const isWritten = this.#begun.some((each) => each.volume === volume && this.#isPresent(each));
+    return isWritten ? all.filter((last) => this.#isPresent(last)) : all;
   }
 
   /** @returns the last write of each of today's slots, also if the user has decided against it. */
@@ -243,7 +270,7 @@ export class Ledger {
   }
 
   /** A service that is scaled to zero keeps its slots. */
-  #isPresent({ slot, task: { serviceAnnotations } }: Write): boolean {
+  #isPresent({ slot, task: { serviceAnnotations } }: Pick<Write, 'slot' | 'task'>): boolean {
     const { store } = this.#world;
     const service = store.view((tx) => tx.findByName('service', serviceAnnotations?.name ?? ''));
     const tasks = store.view((tx) => tx.tasksByService(service?.id ?? ''));
