@@ -17,7 +17,7 @@ services:
     deploy: {placement: {constraints: [node.role==worker]}, update_config: &quick {monitor: 100ms}, rollback_config: *quick}
 volumes: {${volumes}}`;
 
-export const projectFiles = part("a project's files travel from a machine that is no node", async ({ cluster }) => {
+export const projectFiles = part("a project's files travel from a machine outside the swarm", async ({ cluster }) => {
   using laptop = new ProjectFolder({
     'compose.yaml': file('./data:/data'),
     'app.conf': 'one',

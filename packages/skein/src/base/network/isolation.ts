@@ -1,4 +1,4 @@
-/** How long other hosts have not answered this one. A fenced host and its witnesses measure that in the same way (ADR 0011). */
+/** Measures how long other hosts have not answered this one. A fenced host and its witnesses do that in the same way (ADR 0011). */
 import { type Clock, delay } from '../time/clock.ts';
 
 /** @returns whether a host's kernel answers, within a second or two. @throws Error if this host cannot ask. */

@@ -254,5 +254,5 @@ export const isServing = (task: Task): boolean => isWanted(task) && stateOf(task
 /** Servers take minutes to boot. With the minute that the mark of a shutdown lasts, they get five. */
 const rebootMs = 240_000;
 
-/** Whether the node's host has announced a shutdown, and may still return in time. */
+/** @returns whether the node's host has announced a shutdown, and may still return in time. */
 export const isRebooting = ({ status }: Node, now: number): boolean => now < (status?.vacatedUntilMs ?? 0) + rebootMs;

@@ -2,7 +2,7 @@
 import { SkeinError } from '../../base/index.ts';
 
 /**
- * What the container's node has under the mount's name:
+ * The container's node has one of these under the mount's name:
  * - `missing`: nothing
  * - `empty`: an empty volume that an earlier container or Compose has created in passing
  * - `prepared`: an empty volume or directory that the user has created

@@ -32,9 +32,9 @@ export function lastingVolumes(
   if (task.jobIteration) return undefined;
   const slot = slotOf(task);
   return async ({ Target: target, VolumeOptions }) => {
+    if (VolumeOptions?.Labels?.[cacheLabel] === 'true') return undefined;
     const kept = volumeOf(slot, target, await volumes.list())?.Name;
-    if (VolumeOptions?.Labels?.[cacheLabel] === 'true' || (kept === undefined && transient.test(target)))
-      return undefined;
+    if (kept === undefined && transient.test(target)) return undefined;
     return { name: kept ?? nameOf(slot, target), labels: labelsOf(slot, target) };
   };
 }

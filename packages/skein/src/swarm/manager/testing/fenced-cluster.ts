@@ -30,7 +30,7 @@ export class FencedCluster extends WritingCluster {
   readonly cuts = new Set<string>();
   /** The containers that can write, with their nodes. */
   readonly writing = new Map<string, string>();
-  /** How many containers a fence has killed, and how many have started beside another. */
+  /** Counts the containers that a fence has killed, and those that have started beside another. */
   readonly counts = { killed: 0, overlaps: 0 };
   #leader: { readonly fences: Fences; readonly loop: Loop };
   #isEnded = false;

@@ -77,7 +77,7 @@ export function obstacleOfHost(tx: ReadTransaction, { spec }: SlotSpec, host: Ho
   return `${describeVolume(host.volume)} is on ${nodeList(tx, host.nodeIds)}${dataElsewhere}: change its constraints (${spec?.placement?.constraints.join(', ')})${move}`;
 }
 
-/** A path is meant as each host's own. @returns the first volume that a task of a global mode would only get an empty stand-in for. */
+/** A path is meant as each host's own. @returns the first volume whose data is only on other nodes. */
 function absentOn(tx: ReadTransaction, service: Service, nodeId: string): Omit<Host, 'origin'> | undefined {
   const mounts = policyOf(tx, service) === 'follow' ? [] : mountsOf(service.spec?.task);
   return mounts

@@ -13,7 +13,7 @@ import { dataOf, mountsOf, namesServer, pluginIn, type SlotSpec, sourceOf } from
 export const isOfServer = (claim: VolumeClaim): boolean =>
   isCurrent(claim) && claim.kind === Kind.FREE && !claim.plugin && !claim.isScratch;
 
-/** Only a node knows that. A new slot has no claim yet, so any slot's counts. */
+/** Only a node knows that a path or an external volume is on a server. A new slot has no claim yet, so any slot's counts. */
 export const isOnServer = (tx: ReadTransaction, volume: string): boolean =>
   claimsIn(tx).ofVolume(volume).some(isOfServer);
 
