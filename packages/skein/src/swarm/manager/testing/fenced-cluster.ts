@@ -129,7 +129,7 @@ export class FencedCluster extends WritingCluster {
     const isReady = status?.state === NodeStatus_State.READY;
     const hostAnswers = this.#reaches('n1', id);
     if (!this.#runs(id) || !hostAnswers) {
-      // The fake agents act for every node that is ready.
+      // A node must not stay ready here, or its fake agent would go on reporting.
       if (isReady) this.setStatus(id, { state: NodeStatus_State.UNKNOWN });
       const isNews = status?.state !== NodeStatus_State.DOWN || (status.hostAnswers && !hostAnswers);
       if (now - host.heardMs > graceMs && isNews) this.setStatus(id, { state: NodeStatus_State.DOWN, hostAnswers });
