@@ -1,5 +1,7 @@
 /** The direction of dependencies between folders (docs/internals/architecture.md). */
 const skein = 'packages/skein/src';
+const manager = `${skein}/swarm/manager`;
+const tests = '\\.test\\.ts$|/testing/';
 
 /**
  * For the source and some of its folders: the rows of their subfolders, from top to bottom. A folder may import only
@@ -25,6 +27,19 @@ const rowsIn = {
     ['identity', 'store'],
     ['keys', 'spec', 'template'],
   ],
+  'swarm/manager/': [
+    ['control'],
+    ['sessions'],
+    ['goals'],
+    ['replacement'],
+    ['placement'],
+    ['data'],
+    ['members'],
+    ['addresses'],
+    ['port'],
+    ['timeline'],
+    ['model'],
+  ],
   'net/': [
     ['cluster'],
     ['sandbox'],
@@ -40,10 +55,11 @@ const rowRules = Object.entries(rowsIn).flatMap(([parent, rows]) =>
     row.map((folder) => {
       const notBelow = rows.slice(0, index + 1).flat();
       return {
-        name: `direction-${parent.replace('/', '-')}${folder}`,
+        name: `direction-${parent.replaceAll('/', '-')}${folder}`,
         severity: 'error',
         comment: `${parent}${folder} may import only the rows below its own`,
-        from: { path: `^${skein}/${parent}${folder}/` },
+        // The manager's tests drive a folder through the requests of users, which are at the top.
+        from: { path: `^${skein}/${parent}${folder}/`, ...(parent === 'swarm/manager/' && { pathNot: tests }) },
         to: { path: `^${skein}/${parent}(${notBelow.join('|')})/`, pathNot: `^${skein}/${parent}${folder}/` },
       };
     }),
@@ -57,6 +73,13 @@ module.exports = {
       severity: 'error',
       from: {},
       to: { path: `^${skein}/`, pathNot: `^${skein}/(${rowsIn[''].flat().join('|')})/` },
+    },
+    {
+      name: 'folders-of-the-manager-use-only-rows',
+      severity: 'error',
+      comment: 'The files at its root put the folders together, and a new folder needs a row',
+      from: { path: `^${manager}/[^/]+/`, pathNot: tests },
+      to: { path: `^${manager}/`, pathNot: `^${manager}/(${rowsIn['swarm/manager/'].flat().join('|')})/` },
     },
     { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
     {

@@ -17,7 +17,7 @@ import {
   NodeRole,
   UpdateStatus_UpdateState,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { currentPath, runningChange } from '../../packages/skein/src/swarm/manager/data-path/paths.ts';
+import { currentPath, runningChange } from '../../packages/skein/src/swarm/manager/members/data-path/paths.ts';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import { cache, missingImage, specOf, volume } from './application.ts';
 import type { Host } from './host.ts';

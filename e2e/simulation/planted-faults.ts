@@ -76,19 +76,19 @@ export const oldFaults: Record<string, Fault> = {
     'if (false)',
   ],
   ad077465: ['gossip/src/networkdb/newcomers.ts', 'peers.othersAt(peer);', 'peers.othersAt(peer).slice(-1);'],
-  c4f8d15b: ['skein/src/swarm/manager/ca/root-rotation.ts', 'if (rotation !== this.#rotation)', 'if (!cluster)'],
+  c4f8d15b: [
+    'skein/src/swarm/manager/members/ca/root-rotation.ts',
+    'if (rotation !== this.#rotation)',
+    'if (!cluster)',
+  ],
   '8d1e05fb': [membership, ', demoted.signal]', ']'],
   '1e6a32d6': [membership, 'return !hasManager && existsSync(this.#managerDirectory);', 'return false;'],
   '8df02cf5': [membership, "hasVote(this.#managerDirectory) ? 'resume' : 'join'", "'join'"],
-  c994b1a9: [
-    'skein/src/swarm/manager/orchestrator/orchestrator.ts',
-    ' || after?.hostAnswers !== before?.hostAnswers',
-    '',
-  ],
+  c994b1a9: ['skein/src/swarm/manager/goals/orchestrator.ts', ' || after?.hostAnswers !== before?.hostAnswers', ''],
   // The search has never found these two, so the test tries them last.
   '6b4c0090': ['skein/src/swarm/replication/group.ts', ' && !isForsaken', ''],
   '8f68c477': [
-    'skein/src/swarm/manager/volumes/tidy-up.ts',
+    'skein/src/swarm/manager/goals/moves/tidy-up.ts',
     'const target = answerOf(move.to);',
     'return void answerOf(move.to); const target = undefined;',
   ],

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { ClusterSchema } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import { PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { rotateKeys } from '../../packages/skein/src/swarm/manager/keymanager.ts';
+import { rotateKeys } from '../../packages/skein/src/swarm/manager/members/keymanager.ts';
 import type { Store } from '../../packages/skein/src/swarm/store/index.ts';
 import { specOf } from './application.ts';
 import type { Commands } from './commands.ts';

@@ -12,8 +12,8 @@ import {
   ServiceSpecSchema,
 } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeRole, UpdateStatus_UpdateState as State } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import type { Control } from '../../packages/skein/src/swarm/manager/control/types.ts';
 import { NotLeader } from '../../packages/skein/src/swarm/manager/index.ts';
-import type { Control } from '../../packages/skein/src/swarm/manager/types.ts';
 import type { SwarmNode } from '../../packages/skein/src/swarm/node/types.ts';
 import type { Host } from './host.ts';
 import { absent, type Change, nodeValue, present, rolledBackValue, serviceValue } from './rules/changes.ts';

@@ -11,7 +11,7 @@ import { ClusterSchema, NodeSchema } from '../../packages/skein/src/base/swarmki
 import { IssuanceStatus_State, NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { CertificateAuthority } from '../../packages/skein/src/swarm/identity/index.ts';
 import { ManagerKeys } from '../../packages/skein/src/swarm/keys/index.ts';
-import { rotateKeys } from '../../packages/skein/src/swarm/manager/keymanager.ts';
+import { rotateKeys } from '../../packages/skein/src/swarm/manager/members/keymanager.ts';
 import { openStore } from '../../packages/skein/src/swarm/store/index.ts';
 
 /**

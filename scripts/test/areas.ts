@@ -40,7 +40,8 @@ export const areas: Readonly<Record<string, Area>> = {
   harness,
   volumes: {
     sources:
-      skein(`swarm/manager/volumes/ swarm/manager/deployment/ swarm/manager/writers/ swarm/manager/drain/ tasks/volumes/ cli/commands/data/ cli/commands/volume.ts
+      skein(`swarm/manager/data/ swarm/manager/control/deployment/ swarm/manager/control/volume swarm/manager/goals/moves/
+      swarm/manager/goals/drain/ tasks/volumes/ cli/commands/data/ cli/commands/volume.ts
       api/routes/volumes.ts api/routes/cluster-volumes.ts api/routes/cluster-disks.ts`),
     tests: words(`faults/database faults/application faults/backups-guide faults/nemesis. faults/state failures/disk
       core/compose-project core/plugins dockerd/clients dockerd/interop-migration upgrade/from- upgrade/bigger-disk vm/nfs vm/power-copy`),
@@ -77,17 +78,18 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   https: {
     sources: skein(
-      `swarm/manager/https/ swarm/manager/control/https tasks/https/ api/routes/https.ts cli/commands/https.ts`,
+      `swarm/manager/goals/https/ swarm/manager/control/https tasks/https/ api/routes/https.ts cli/commands/https.ts`,
     ),
     tests: words('faults/https faults/releases upgrade/proxy upgrade/from-stored-data vm/shared-networks vm/tutorial'),
   },
   schedules: {
-    sources: skein('swarm/manager/cron/ swarm/spec/schedule'),
+    sources: skein('swarm/manager/goals/cron/ swarm/spec/schedule'),
     tests: words('core/schedules-as-cron core/lifecycle faults/backups-guide'),
   },
   managers: {
-    sources: skein(`swarm/ swarm/manager/ca/ swarm/manager/group/ swarm/manager/server/ swarm/manager/manager.ts
-      swarm/manager/leader.ts swarm/manager/file-encryption.ts swarm/manager/unlock-key.ts swarm/manager/data-key-rotation.ts
+    sources:
+      skein(`swarm/ swarm/manager/members/ca/ swarm/manager/members/group/ swarm/manager/port/ swarm/manager/manager.ts
+      swarm/manager/leader.ts swarm/manager/members/file-encryption.ts swarm/manager/members/unlock-key.ts swarm/manager/members/data-key-rotation.ts
       api/leader.ts api/routes/swarm.ts api/routes/nodes.ts cli/commands/swarm/ cli/commands/node`),
     tests:
       words(`core/swarm core/laptop dockerd/interop- dockerd/migrate-files faults/backups-guide faults/busy faults/database
@@ -104,7 +106,7 @@ export const areas: Readonly<Record<string, Area>> = {
   networks: {
     sources: [
       'packages/netlink/',
-      ...skein(`net/ swarm/manager/data-path/ swarm/manager/keymanager.ts swarm/manager/wireguard.ts
+      ...skein(`net/ swarm/manager/members/data-path/ swarm/manager/members/keymanager.ts swarm/manager/members/wireguard.ts
         api/routes/network cli/commands/network.ts`),
     ],
     tests:

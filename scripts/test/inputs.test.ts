@@ -48,8 +48,8 @@ const files = {
 };
 /** A changed file, and the tests that it concerns. */
 const changes: Record<string, (keyof typeof tests)[]> = {
-  [`${src}/swarm/manager/volumes/a.ts`]: ['database'],
-  [`${src}/swarm/manager/volumes/a.test.ts`]: [],
+  [`${src}/swarm/manager/data/a.ts`]: ['database'],
+  [`${src}/swarm/manager/data/a.test.ts`]: [],
   [`${src}/compose/index.ts`]: ['unit'],
   'packages/dashboard/src/a.tsx': ['dashboard'],
   'packages/netlink/src/ip.ts': ['unit'],
@@ -78,7 +78,7 @@ test('a change concerns the tests of its area, and those that read the file', ()
     here.commit({ [path]: 'changed' });
     assert.deepEqual(concerned(), expected, path);
   }
-  here.git('mv', `${src}/swarm/manager/volumes/a.ts`, 'packages/dashboard/src/b.ts');
+  here.git('mv', `${src}/swarm/manager/data/a.ts`, 'packages/dashboard/src/b.ts');
   here.commit();
   assert.deepEqual(concerned(), ['database', 'dashboard']);
   here.write(`${src}/tasks/volumes/new.ts`, '');

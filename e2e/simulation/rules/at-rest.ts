@@ -7,7 +7,7 @@ import {
   TaskState,
   UpdateStatus_UpdateState,
 } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { runningChange } from '../../../packages/skein/src/swarm/manager/data-path/paths.ts';
+import { runningChange } from '../../../packages/skein/src/swarm/manager/members/data-path/paths.ts';
 import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
 import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
 import type { Host } from '../host.ts';

@@ -6,7 +6,7 @@
 import type { Node, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { isUnderWay, movesIn } from '../../../packages/skein/src/swarm/manager/volumes/claims.ts';
+import { isUnderWay, movesIn } from '../../../packages/skein/src/swarm/manager/data/claims.ts';
 import type { ReadTransaction, StoreEvent } from '../../../packages/skein/src/swarm/store/index.ts';
 import type { Host } from '../host.ts';
 import type { Finding } from '../verdicts.ts';

@@ -1,7 +1,7 @@
 /** The order in which the hosts of a swarm move. The two engines' managers cannot share a swarm, so only one manager is converted. */
 import type { Node } from '../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../base/swarmkit/gen/types_pb.js';
-import { runsSkein } from '../swarm/manager/group/requirements.ts';
+import { runsSkein } from '../swarm/manager/members/group/requirements.ts';
 import type { SwarmState } from './swarm/index.ts';
 
 const nameOf = ({ id, description }: Node): string => description?.hostname || id;

@@ -14,7 +14,7 @@ import {
   UpdateStatus_UpdateState as UpdateState,
 } from '../base/swarmkit/gen/types_pb.js';
 import { checkLogConfig } from '../runtime/container/index.ts';
-import { predefinedLabel } from '../swarm/manager/allocator/index.ts';
+import { predefinedLabel } from '../swarm/manager/addresses/index.ts';
 import { createControl } from '../swarm/manager/control/index.ts';
 import { type Control, PlaintextNetworks } from '../swarm/manager/index.ts';
 import { volumePolicyOf } from '../swarm/spec/index.ts';

@@ -1,6 +1,6 @@
 /** Compares the swarm's objects and this host's tasks with those that the old engine had. */
 import * as z from 'zod';
-import { predefinedLabel } from '../swarm/manager/allocator/index.ts';
+import { predefinedLabel } from '../swarm/manager/addresses/index.ts';
 import { containersOf, infoOf, tasksIn } from './api.ts';
 import { absent, type Gap } from './gaps.ts';
 import type { JournalRecord } from './journal.ts';

@@ -4,7 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import * as z from 'zod';
 import { withValues } from '../../base/policy/index.ts';
 import { type Grant, GrantSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import type { Grants } from '../../swarm/manager/types.ts';
+import type { Grants } from '../../swarm/manager/control/types.ts';
 import { type Claim, type Role, roleShape } from './roles.ts';
 
 export const verdictShape = z.union([z.object({ role: roleShape }), z.object({ refusal: z.string() })]);

@@ -2,8 +2,8 @@
 
 import type * as api from '../../base/engine-api/index.ts';
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import { labelsOf, nameOf, routesOf } from '../../swarm/manager/index.ts';
-import type { Control } from '../../swarm/manager/types.ts';
 import { networkCreateBody, withIpv6 } from '../convert/node-network.ts';
 import { configSpec, secretSpec } from '../convert/secret.ts';
 import { serviceSpec } from '../convert/service.ts';

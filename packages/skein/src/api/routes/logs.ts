@@ -2,7 +2,7 @@
 
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { LogEntry, LogOptions } from '../../runtime/container/types.ts';
-import type { ClusterLogs } from '../../swarm/manager/types.ts';
+import type { ClusterLogs } from '../../swarm/manager/sessions/logs/types.ts';
 import { visibleDetails } from '../access/visible.ts';
 import { invalid } from '../errors.ts';
 import { flagParameter, pathParameter, timeParameter } from '../parameters.ts';

@@ -3,7 +3,7 @@
 import type { Config, Secret } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ConfigSpec, SecretSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import type { JsonOf } from '../convert/codec.ts';
 import { config, configSpec, secret, secretSpec } from '../convert/secret.ts';

@@ -3,8 +3,8 @@
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
-import { isOutdated } from '../../swarm/manager/tasks.ts';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
+import { isOutdated } from '../../swarm/manager/model/tasks.ts';
 import type { ReadTransaction } from '../../swarm/store/types.ts';
 import { taskNameOf } from '../../swarm/template/index.ts';
 import { task, taskStates } from '../convert/task.ts';

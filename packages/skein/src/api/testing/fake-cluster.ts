@@ -14,9 +14,10 @@ import {
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { ManagerStatus_Reachability, NodeRole, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { partOf } from '../../base/testing.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import { VolumeControl } from '../../swarm/manager/control/volumes.ts';
 import { NotLeader } from '../../swarm/manager/index.ts';
-import type { ClusterLogMessage, ClusterLogs, Control } from '../../swarm/manager/types.ts';
+import type { ClusterLogMessage, ClusterLogs } from '../../swarm/manager/sessions/logs/types.ts';
 import type { ManagerGroup, SwarmNode, SwarmStatus } from '../../swarm/node/types.ts';
 import { FakeStore, nameOf, type Store, type Stored, schemas, type Table } from './fake-store.ts';
 

@@ -11,7 +11,7 @@ import {
   type Task,
   TaskSchema,
 } from '../../base/swarmkit/gen/objects_pb.js';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 
 export type Store = Control['store'];
 type Listener = Parameters<Store['watch']>[0];

@@ -11,7 +11,7 @@ import {
   ManagerStatus_Reachability as Reachability,
   UpdateStatus_UpdateState as UpdateState,
 } from '../../base/swarmkit/gen/types_pb.js';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import type { StoreEvent, TableName, Tables } from '../../swarm/store/types.ts';
 import type { Engine } from '../types.ts';
 import { volumeEvents } from './volume-events.ts';

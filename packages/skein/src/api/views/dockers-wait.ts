@@ -6,7 +6,7 @@ import { create } from '@bufbuild/protobuf';
 import { rollbackCauseIn } from '../../base/containers/update-messages.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import { UpdateStatus_UpdateState as State, UpdateStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
-import { isOutdated, isReady, isServing } from '../../swarm/manager/tasks.ts';
+import { isOutdated, isReady, isServing } from '../../swarm/manager/model/tasks.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 
 export function forDockersWait(tx: ReadTransaction, service: Service): Service {

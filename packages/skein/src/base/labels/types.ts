@@ -33,7 +33,7 @@ export interface Label {
   /** A task with the label runs only on nodes with this feature. */
   readonly needs?: {
     readonly feature: Feature;
-    /** The need depends on more than the label's presence, so swarm/manager/needs.ts has a rule for it. */
+    /** The need depends on more than the label's presence, so swarm/manager/data/needs.ts has a rule for it. */
     readonly hasRule?: true;
     /** These replace the key and the usual advice in `service ps`. */
     readonly setting?: string;

@@ -1,7 +1,9 @@
 /** The alarms of one leader, for as long as it leads. Its memory counts, so they also go out if the store takes no write. */
+
 import * as z from 'zod';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
+import { isRebooting } from '../../swarm/manager/index.ts';
 import * as timeline from '../../swarm/manager/timeline/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
 import { webhookKind } from '../doctor/checks/webhook.ts';
@@ -85,7 +87,7 @@ export class Term {
       elapsed: began,
       date: clock.date(),
       down: hostnames(nodes.filter(isDown)),
-      rebooting: hostnames(nodes.filter((node) => timeline.isRebooting(node, clock.date()))),
+      rebooting: hostnames(nodes.filter((node) => isRebooting(node, clock.date()))),
       mayAnnounce: this.#address() !== undefined,
     });
     for (const change of changes) this.#record(change, findings);

@@ -1,6 +1,6 @@
 /** The parts of the daemon that the alarms need. */
 import type { Clock, Logger } from '../../base/index.ts';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import type { NodeQueries } from '../../swarm/rpc/index.ts';
 import type { Finding } from '../doctor/index.ts';
 import type { Message } from './messages.ts';

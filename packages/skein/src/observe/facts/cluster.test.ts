@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { NetworkSchema, NodeSchema, ServiceSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import { clusterFacts } from './cluster.ts';
 
 function factsOf(tables: Readonly<Record<string, readonly unknown[]>>) {

@@ -15,6 +15,7 @@ import {
 } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
 import { bySearchOrder, type NetworkRank } from '../../net/sandbox/index.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import {
   exposedServices,
   isPlainByDefault,
@@ -23,7 +24,6 @@ import {
   unmountedVolumes,
 } from '../../swarm/manager/index.ts';
 import { webhookOf } from '../../swarm/manager/timeline/index.ts';
-import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
 import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';
 import { doubtfulVolumes, leftVolumes } from './left-volumes.ts';

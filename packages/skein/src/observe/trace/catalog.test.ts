@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { NodeSchema, ServiceSchema, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import { readCatalog } from './catalog.ts';
 
 const { RUNNING, SHUTDOWN } = TaskState;

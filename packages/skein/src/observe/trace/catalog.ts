@@ -3,7 +3,7 @@
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
-import type { Control } from '../../swarm/manager/types.ts';
+import type { Control } from '../../swarm/manager/control/types.ts';
 import type { KnownName } from './types.ts';
 
 export interface KnownTask {

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { NodeStatus_State, ResourceRequirementsSchema, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { MemoryTables } from '../store/tables.ts';
-import { filters } from './scheduler/filters.ts';
+import { filters } from './placement/filters.ts';
 import { serviceSpec, TestCluster } from './testing/cluster.ts';
 
 /** Creates a service on a network of its own, and lets its tasks run. */

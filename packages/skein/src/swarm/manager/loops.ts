@@ -2,27 +2,27 @@
  * The manager's loops bring the cluster to the state that users asked for. Each watches the store and writes to it, and
  * keeps no state that it could not restore from there.
  */
-import { Allocator, type LocalRoute, type Quarantine } from './allocator/index.ts';
-import { BalanceLabels } from './balance-labels.ts';
-import { RootRotation } from './ca/index.ts';
+import { Allocator, type LocalRoute, type Quarantine } from './addresses/index.ts';
 import { upgradeProxyImage } from './control/https.ts';
 import { checkNewProxy } from './control/https-labels.ts';
-import { JobClock } from './cron/index.ts';
-import { ProxyKeeper, ProxyPorts, reconcileProxy } from './https/index.ts';
-import type { ImageOrders } from './image-orders.ts';
-import { KeyManager } from './keymanager.ts';
-import { Loop, type LoopContext } from './loop.ts';
-import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orchestrator/index.ts';
-import { Rebalancer } from './rebalance/index.ts';
-import { Scheduler } from './scheduler/index.ts';
-import { Spares, type Successors } from './successors/index.ts';
-import { ForgottenNodesWait, TaskRecall } from './volumes/recall.ts';
-import { ClaimRecorder } from './volumes/recorder.ts';
-import type { Survey } from './volumes/survey.ts';
+import type { Survey } from './data/survey.ts';
+import { BalanceLabels } from './goals/balance-labels.ts';
+import { ClaimRecorder } from './goals/claim-recorder.ts';
+import { JobClock } from './goals/cron/index.ts';
+import { ProxyKeeper, ProxyPorts, reconcileProxy } from './goals/https/index.ts';
+import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './goals/index.ts';
+import { Rebalancer } from './goals/rebalance/index.ts';
+import { ForgottenNodesWait, TaskRecall } from './goals/recall.ts';
+import { RootRotation } from './members/ca/index.ts';
+import { KeyManager } from './members/keymanager.ts';
+import { Loop, type LoopContext } from './model/loop.ts';
+import type { ImageOrders } from './replacement/image-orders.ts';
+import { Spares, type Successors } from './replacement/index.ts';
+import { Scheduler } from './replacement/scheduler.ts';
 
-export type { LocalRoute } from './allocator/index.ts';
+export type { LocalRoute } from './addresses/index.ts';
 
-import { WriterRecorder } from './writers/recorder.ts';
+import { WriterRecorder } from './data/writers/recorder.ts';
 
 export interface ManagerLoopsOptions extends LoopContext {
   /** Recently allocated and freed values, shared with the control. */

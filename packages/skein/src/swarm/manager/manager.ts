@@ -17,20 +17,23 @@ import {
 } from '../replication/index.ts';
 import type { NodeVolumes } from '../rpc/index.ts';
 import { NotLeader, type Store } from '../store/index.ts';
-import type { NetworkAllocationOptions } from './allocator/index.ts';
-import { OwnCertificate } from './ca/index.ts';
+import type { NetworkAllocationOptions } from './addresses/index.ts';
+import { beginRestoreWait } from './addresses/restore-wait.ts';
+import { commonServices } from './common-services.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
-import { FileEncryption, lockApplied } from './file-encryption.ts';
-import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
-import type { HttpProxies } from './https/index.ts';
+import { createClusterObjects } from './control/predefined.ts';
+import type { Control } from './control/types.ts';
+import type { HttpProxies } from './goals/https/index.ts';
+import { recallAfterRestore } from './goals/recall.ts';
 import { Leader } from './leader.ts';
 import type { LocalRoute } from './loops.ts';
-import { createClusterObjects } from './predefined.ts';
-import { beginRestoreWait } from './restore-wait.ts';
-import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
-import type { ClusterLogs, Control, HostWitness } from './types.ts';
-import { recallAfterRestore } from './volumes/recall.ts';
-import type { WireguardOffer } from './wireguard.ts';
+import { OwnCertificate } from './members/ca/index.ts';
+import { FileEncryption, lockApplied } from './members/file-encryption.ts';
+import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './members/group/index.ts';
+import type { WireguardOffer } from './members/wireguard.ts';
+import { Forwarder, ManagerPort } from './port/index.ts';
+import type { ClusterLogs } from './sessions/logs/types.ts';
+import type { HostWitness } from './sessions/witness.ts';
 
 /** How long a node that asks for the root CA waits for the other managers. */
 const rootTimeoutMs = 1_000;

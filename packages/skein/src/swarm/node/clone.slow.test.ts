@@ -11,7 +11,7 @@ import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { FakeExecutor } from '../agent/testing.ts';
 import { connectManager, managerRole } from '../identity/index.ts';
-import { startTestCluster } from '../manager/server/testing/port.ts';
+import { startTestCluster } from '../manager/port/testing/port.ts';
 import { joinHost, startAgent } from './testing-hosts.ts';
 
 function executorOn(hostId: string): FakeExecutor {

@@ -10,7 +10,7 @@ import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { ManagerStatus_Reachability, NodeRole, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { FileEncryption } from '../manager/file-encryption.ts';
+import { FileEncryption } from '../manager/members/file-encryption.ts';
 import { Members } from '../replication/members.ts';
 import { OwnMember } from '../replication/own-member.ts';
 import type { SwarmNode } from './index.ts';

@@ -6,9 +6,9 @@ import { silentLogger, systemClock } from '../../base/index.ts';
 import { TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { beginRestoreWait, RestoreWait } from '../manager/restore-wait.ts';
-import { startTestCluster } from '../manager/server/testing/port.ts';
-import { startManagerServer } from '../manager/server/testing/server.ts';
+import { beginRestoreWait, RestoreWait } from '../manager/addresses/restore-wait.ts';
+import { startTestCluster } from '../manager/port/testing/port.ts';
+import { startManagerServer } from '../manager/port/testing/server.ts';
 import { joinHost } from './testing-hosts.ts';
 
 test('a task of the backup starts only when the forgotten task with its address has gone', async (t) => {

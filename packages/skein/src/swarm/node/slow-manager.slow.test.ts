@@ -12,8 +12,8 @@ import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { TestClock } from '../../base/time/testing-clock.ts';
-import { startTestCluster } from '../manager/server/testing/port.ts';
-import { startManagerServer } from '../manager/server/testing/server.ts';
+import { startTestCluster } from '../manager/port/testing/port.ts';
+import { startManagerServer } from '../manager/port/testing/server.ts';
 import { joinHost, startAgent, type TestContext } from './testing-hosts.ts';
 
 /** Passes connections on to the manager. @returns its address, its connections so far, and a way to stop their traffic. */

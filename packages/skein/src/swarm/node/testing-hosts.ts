@@ -7,7 +7,7 @@ import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { Agent } from '../agent/index.ts';
 import { FakeExecutor } from '../agent/testing.ts';
 import { NodeIdentity } from '../identity/index.ts';
-import type { startTestCluster, TestCluster } from '../manager/server/testing/port.ts';
+import type { startTestCluster, TestCluster } from '../manager/port/testing/port.ts';
 
 export type TestContext = Parameters<typeof startTestCluster>[0];
 

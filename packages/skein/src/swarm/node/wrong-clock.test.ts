@@ -9,10 +9,10 @@ import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { TestClock } from '../../base/time/testing-clock.ts';
 import { createCertificateRequest, createRootCa, managerRole, NodeIdentity } from '../identity/index.ts';
-import { issuerOf } from '../manager/ca/authority.ts';
-import { OwnCertificate } from '../manager/ca/index.ts';
 import { createControl } from '../manager/control/index.ts';
-import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from '../manager/server/testing/port.ts';
+import { issuerOf } from '../manager/members/ca/authority.ts';
+import { OwnCertificate } from '../manager/members/ca/index.ts';
+import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from '../manager/port/testing/port.ts';
 import { openNode, request } from './testing.ts';
 
 const [minute, day] = [60_000, 86_400_000];

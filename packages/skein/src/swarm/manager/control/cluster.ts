@@ -7,14 +7,14 @@ import { JoinTokensSchema, type RootCA, RootCASchema } from '../../../base/swarm
 import { generateJoinToken } from '../../identity/index.ts';
 import { formatUnlockKey, parseUnlockKey } from '../../keys/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
-import { defaultSubnetSize, withFurtherPools } from '../allocator/index.ts';
-import { nextRootCa, withoutAuthority } from '../ca/index.ts';
-import { beginChange, currentPath, encryptNetworks, runningChange } from '../data-path/index.ts';
-import { clusterName } from '../predefined.ts';
-import type { Control } from '../types.ts';
-import { unlockKeyOf, updateUnlockKey, withKnownKey } from '../unlock-key.ts';
+import { defaultSubnetSize, withFurtherPools } from '../addresses/index.ts';
+import { nextRootCa, withoutAuthority } from '../members/ca/index.ts';
+import { beginChange, currentPath, encryptNetworks, runningChange } from '../members/data-path/index.ts';
+import { unlockKeyOf, updateUnlockKey, withKnownKey } from '../members/unlock-key.ts';
 import { startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import { clusterName } from './predefined.ts';
+import type { Control } from './types.ts';
 
 /** swarmkit ca: MinNodeCertExpiration. */
 const minCertificateExpiryMs = 3_600_000;

@@ -3,11 +3,11 @@ import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
 import { maxConfigBytes } from '../../../base/input/limited.ts';
 import { ConfigSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type ConfigSpec, ConfigSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
-import type { Control } from '../types.ts';
 import { find, get, startFrom } from './lookup.ts';
 import { checkFileName } from './names.ts';
 import type { ControlOptions } from './options.ts';
 import { checkTemplate, refuseUsed, relabel } from './payloads.ts';
+import type { Control } from './types.ts';
 
 type ConfigControl = Pick<Control, 'createConfig' | 'findConfig' | 'updateConfig' | 'removeConfig'>;
 

@@ -1,5 +1,4 @@
 import { checkWebhook, putWebhook } from '../timeline/index.ts';
-import type { Control } from '../types.ts';
 import { clusterControl } from './cluster.ts';
 import { configControl } from './configs.ts';
 import { drainControl } from './drains.ts';
@@ -13,6 +12,7 @@ import type { ControlOptions } from './options.ts';
 import { rebalanceControl } from './rebalance.ts';
 import { secretControl } from './secrets.ts';
 import { serviceControl } from './services.ts';
+import type { Control } from './types.ts';
 import { vacateControl } from './vacating.ts';
 import { VolumeControl } from './volumes.ts';
 

@@ -2,10 +2,10 @@
 import type { NodeDrain } from '../../../base/engine-api/index.ts';
 import { SkeinError } from '../../../base/index.ts';
 import { NotLeader } from '../../store/index.ts';
-import { beginDrain, DrainPhase, giveUpDrain, isDraining } from '../drain/index.ts';
-import type { DrainRequests, VolumeRequests } from '../types.ts';
+import { beginDrain, DrainPhase, giveUpDrain, isDraining } from '../goals/drain/index.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import type { DrainRequests, VolumeRequests } from './types.ts';
 
 const phaseNames: Readonly<Record<DrainPhase, NodeDrain['Phase']>> = {
   [DrainPhase.MOVE]: 'moving',

@@ -4,11 +4,11 @@ import { SkeinError } from '../../../base/index.ts';
 import { beyondGrant, stackLabel, withGivenVolumes, withGrantedEgress } from '../../../base/policy/index.ts';
 import { type Cluster, type Grant, type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { labelsOf, nameOf } from '../policy.ts';
-import type { Control } from '../types.ts';
+import { labelsOf, nameOf } from '../addresses/policy.ts';
 import { theCluster } from './cluster.ts';
 import type { ControlOptions } from './options.ts';
 import { checkServicePolicy } from './policy.ts';
+import type { Control } from './types.ts';
 
 const maximumGrants = 1_000;
 

@@ -18,11 +18,11 @@ import {
 import { PortConfig_Protocol } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts, portName, readyMsOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { attachmentConfigs, findIngress, isProxyNetwork } from '../allocator/index.ts';
-import { isProxy } from '../https/proxy.ts';
-import { isBackend, readSite, routesOf } from '../https/sites.ts';
-import { nameOf } from '../policy.ts';
-import { isSameTemplate, isServing, isUnfinished } from '../tasks.ts';
+import { attachmentConfigs, findIngress, isProxyNetwork } from '../addresses/index.ts';
+import { nameOf } from '../addresses/policy.ts';
+import { isProxy } from '../goals/https/proxy.ts';
+import { isBackend, readSite, routesOf } from '../goals/https/sites.ts';
+import { isSameTemplate, isServing, isUnfinished } from '../model/tasks.ts';
 
 const { https, httpsCertificate, httpsSnippet } = skeinLabels;
 

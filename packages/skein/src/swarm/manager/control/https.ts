@@ -17,11 +17,11 @@ import {
   orderedNames,
   recordOf,
   settingsOf,
-} from '../https/index.ts';
-import type { Control } from '../types.ts';
-import { replaceSpec } from '../working-spec.ts';
+} from '../goals/https/index.ts';
+import { replaceSpec } from '../goals/working-spec.ts';
 import { theCluster } from './cluster.ts';
 import type { ControlOptions } from './options.ts';
+import type { Control } from './types.ts';
 
 export function httpsControl({
   store,

@@ -3,12 +3,12 @@ import { printable, rpcInvalid } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
 import { type Network, NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { networkLabelProblems } from '../../spec/index.ts';
-import { isOverlay, isProxyNetwork, networkName, predefinedLabel } from '../allocator/index.ts';
-import { enforcesFrom } from '../policy.ts';
-import type { Control } from '../types.ts';
+import { isOverlay, isProxyNetwork, networkName, predefinedLabel } from '../addresses/index.ts';
+import { enforcesFrom } from '../addresses/policy.ts';
 import { get } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 import { checkMembers, checkNetworkPolicy } from './policy.ts';
+import type { Control } from './types.ts';
 
 /** Nodes read these once, when they build the network. */
 const fixedLabels = [skeinLabels.broadcast.key, skeinLabels.httpsNetwork.key, predefinedLabel];

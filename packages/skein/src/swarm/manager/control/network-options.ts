@@ -3,7 +3,7 @@ import { invalid, rpcInvalid } from '../../../base/index.ts';
 import { NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { NetworkSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { IPAMConfig } from '../../../base/swarmkit/gen/types_pb.js';
-import { contains, mtuOption, parseAddress, parseSubnet } from '../allocator/index.ts';
+import { contains, mtuOption, parseAddress, parseSubnet } from '../addresses/index.ts';
 import { checkNetworkPolicy } from './policy.ts';
 
 /** The largest IP packet (RFC 791). */

@@ -19,13 +19,13 @@ import {
   parseSubnet,
   predefinedLabel,
   publishesThroughIngress,
-} from '../allocator/index.ts';
-import { isAlive, isWanted } from '../tasks.ts';
-import type { Control } from '../types.ts';
+} from '../addresses/index.ts';
+import { isAlive, isWanted } from '../model/tasks.ts';
 import { find, get } from './lookup.ts';
 import { checkName } from './names.ts';
 import { checkNetworkOptions, checkReserved } from './network-options.ts';
 import type { ControlOptions } from './options.ts';
+import type { Control } from './types.ts';
 
 /** Names that Docker reserves for each host's own networks (moby runconfig: IsPreDefinedNetwork). */
 const reservedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default']);

@@ -6,14 +6,14 @@ import { type NodeSpec, NodeSpec_Membership, NodeSpecSchema } from '../../../bas
 import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { issuedDates } from '../ca/index.ts';
-import { givenUp, isDraining } from '../drain/index.ts';
-import { canLoseManager, checkCanManage } from '../group/requirements.ts';
-import { orphanTasks } from '../orchestrator/index.ts';
-import type { Control } from '../types.ts';
-import { dropForgottenNodes } from '../volumes/roll-call.ts';
+import { dropForgottenNodes } from '../data/roll-call.ts';
+import { givenUp, isDraining } from '../goals/drain/index.ts';
+import { orphanTasks } from '../goals/index.ts';
+import { issuedDates } from '../members/ca/index.ts';
+import { canLoseManager, checkCanManage } from '../members/group/requirements.ts';
 import { find, get, startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import type { Control } from './types.ts';
 
 /**
  * How long a removed node stays listed after its certificate has expired (swarmkit manager/controlapi:

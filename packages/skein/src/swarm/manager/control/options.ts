@@ -4,9 +4,9 @@ import type { VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { NodeVolumes } from '../../rpc/index.ts';
 import type { Store } from '../../store/index.ts';
-import type { LocalRoute, Quarantine } from '../allocator/index.ts';
-import type { DataPathChanger } from '../data-path/index.ts';
-import type { ImageOrders } from '../image-orders.ts';
+import type { LocalRoute, Quarantine } from '../addresses/index.ts';
+import type { DataPathChanger } from '../members/data-path/index.ts';
+import type { ImageOrders } from '../replacement/image-orders.ts';
 import type { Recorder } from '../timeline/index.ts';
 
 /** Everything that the control needs from the manager. */

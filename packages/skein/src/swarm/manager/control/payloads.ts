@@ -3,7 +3,7 @@ import type { Config, Secret, Service } from '../../../base/swarmkit/gen/objects
 import type { ConfigSpec, SecretSpec, TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { checkPayloadTemplate } from '../../template/index.ts';
-import { isUnfinished, isWanted } from '../tasks.ts';
+import { isUnfinished, isWanted } from '../model/tasks.ts';
 import { get } from './lookup.ts';
 
 /** Differs from dockerd, which accepts any template. Its agents then reject the tasks. @throws RpcError InvalidArgument */

@@ -12,8 +12,16 @@ import {
 import type { Network, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { enforcesEgress, enforcesFrom, isEnforced, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
-import { isOnNode, isWanted } from '../tasks.ts';
+import {
+  enforcesEgress,
+  enforcesFrom,
+  isEnforced,
+  labelsOf,
+  nameOf,
+  networkIdsOf,
+  rulesOf,
+} from '../addresses/policy.ts';
+import { isOnNode, isWanted } from '../model/tasks.ts';
 
 const shownMembers = 5;
 

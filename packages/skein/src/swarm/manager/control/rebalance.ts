@@ -2,15 +2,15 @@
 import type { Rebalancing } from '../../../base/engine-api/index.ts';
 import { SkeinError } from '../../../base/index.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { pausesService } from '../orchestrator/index.ts';
-import { isReplicated, planMoves, queueOf, storeQueue } from '../rebalance/index.ts';
-import { Simulation } from '../scheduler/simulation.ts';
-import type { Control } from '../types.ts';
-import { nodeName } from '../volumes/claims.ts';
-import { serviceName } from '../volumes/data.ts';
-import { nameOfSlot } from '../volumes/move-plan.ts';
+import { nodeName } from '../data/claims.ts';
+import { serviceName } from '../data/data.ts';
+import { nameOfSlot } from '../goals/moves/plan.ts';
+import { isReplicated, planMoves, queueOf, storeQueue } from '../goals/rebalance/index.ts';
+import { Simulation } from '../placement/simulation.ts';
+import { pausesService } from '../replacement/displace.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import type { Control } from './types.ts';
 
 export function rebalanceControl({
   store,

@@ -4,11 +4,11 @@ import { maxSecretBytes } from '../../../base/input/limited.ts';
 import { type Secret, SecretSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type SecretSpec, SecretSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import type { Control } from '../types.ts';
 import { find, get, startFrom } from './lookup.ts';
 import { checkFileName } from './names.ts';
 import type { ControlOptions } from './options.ts';
 import { checkTemplate, refuseUsed, relabel } from './payloads.ts';
+import type { Control } from './types.ts';
 
 type SecretControl = Pick<Control, 'createSecret' | 'findSecret' | 'updateSecret' | 'removeSecret'>;
 

@@ -19,8 +19,8 @@ import type {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts, parseConstraints } from '../../spec/index.ts';
 import { checkContainerTemplates } from '../../template/index.ts';
-import { isIngressPort } from '../allocator/index.ts';
-import { checkFailover } from '../failover.ts';
+import { isIngressPort } from '../addresses/index.ts';
+import { checkFailover } from '../data/failover.ts';
 import { isImageReference } from './image.ts';
 import { checkName } from './names.ts';
 

@@ -14,15 +14,14 @@ import {
   publishesThroughIngress,
   virtualIpLabel,
   wantedVirtualIps,
-} from '../allocator/index.ts';
-import { keepStoredForm } from '../comparable-spec.ts';
-import { planJob } from '../cron/index.ts';
-import { refusePlaintext } from '../data-path/shared-networks.ts';
-import { isProxy, reconcileProxy } from '../https/proxy.ts';
-import { isBackend } from '../https/sites.ts';
-import { isJob } from '../tasks.ts';
-import type { Control } from '../types.ts';
-import { replaceSpec, rollBack } from '../working-spec.ts';
+} from '../addresses/index.ts';
+import { planJob } from '../goals/cron/index.ts';
+import { isProxy, reconcileProxy } from '../goals/https/proxy.ts';
+import { isBackend } from '../goals/https/sites.ts';
+import { replaceSpec, rollBack } from '../goals/working-spec.ts';
+import { refusePlaintext } from '../members/data-path/shared-networks.ts';
+import { keepStoredForm } from '../model/comparable-spec.ts';
+import { isJob } from '../model/tasks.ts';
 import { checkHttps, checkNewProxy, refuseRemovalOfProxy } from './https-labels.ts';
 import { applyLabels } from './labels.ts';
 import { find, get, startFrom } from './lookup.ts';
@@ -30,6 +29,7 @@ import type { ControlOptions } from './options.ts';
 import { checkServicePolicy } from './policy.ts';
 import { visibleSecret } from './secrets.ts';
 import { checkServiceSpec } from './service-spec.ts';
+import type { Control } from './types.ts';
 
 type ServiceControl = Pick<Control, 'createService' | 'findService' | 'updateService' | 'removeService'>;
 

@@ -1,11 +1,11 @@
 /** The requests of `skein cluster reboot`. */
 import type { ReadTransaction } from '../../store/index.ts';
-import { callOffVacating, planVacating, vacate } from '../drain/index.ts';
-import { isOnNode, isWanted } from '../tasks.ts';
-import type { VacateRequests } from '../types.ts';
-import { dataOf, followsVolumesDefault, policyOf, serviceName, slotSpecOf } from '../volumes/data.ts';
+import { dataOf, followsVolumesDefault, policyOf, serviceName, slotSpecOf } from '../data/data.ts';
+import { callOffVacating, planVacating, vacate } from '../goals/drain/index.ts';
+import { isOnNode, isWanted } from '../model/tasks.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import type { VacateRequests } from './types.ts';
 
 export function vacateControl({ store, now = Date.now }: ControlOptions): VacateRequests {
   return {

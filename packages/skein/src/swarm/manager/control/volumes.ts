@@ -11,15 +11,6 @@ import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import type { Holders } from '../../spec/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
-import { checkVolumes } from '../deployment/check.ts';
-import { conflictsOf, mayConflict, optionWarnings } from '../deployment/conflicts.ts';
-import { openSlots, placementWarnings } from '../deployment/forecast.ts';
-import { checkPaths } from '../deployment/paths.ts';
-import { serviceOf } from '../deployment/planned.ts';
-import { mayGainTie, newTieNote } from '../deployment/ties.ts';
-import { isAlive, isWanted } from '../tasks.ts';
-import type { Relocation, VolumeRequests } from '../types.ts';
-import { assignCopy } from '../volumes/assignment.ts';
 import {
   changeClaims,
   claimsIn,
@@ -37,22 +28,31 @@ import {
   Phase,
   Role,
   writeMove,
-} from '../volumes/claims.ts';
-import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
-import { mountsOf, userOf } from '../volumes/data.ts';
-import { type Group, groupOf } from '../volumes/groups.ts';
-import { listCopies } from '../volumes/listing.ts';
-import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
-import { serviceNeeding } from '../volumes/needs.ts';
-import { checkRemoval, serviceNeedingCopy } from '../volumes/removal.ts';
-import { rollCallObstacle } from '../volumes/roll-call.ts';
-import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
-import { displacedBy, displacementWarning } from '../volumes/unmounted.ts';
-import { nodesOf, whereIs } from '../volumes/whereabouts.ts';
-import { addedWriters, orderWarning, writerWarning } from '../writers/warnings.ts';
+} from '../data/claims.ts';
+import { copiesOf, copyIn, generationsOf, type Inventories } from '../data/copies.ts';
+import { mountsOf, userOf } from '../data/data.ts';
+import { type Group, groupOf } from '../data/groups.ts';
+import { serviceNeeding } from '../data/pruning.ts';
+import { rollCallObstacle } from '../data/roll-call.ts';
+import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../data/survey.ts';
+import { displacedBy, displacementWarning } from '../data/unmounted.ts';
+import { nodesOf, whereIs } from '../data/whereabouts.ts';
+import { MovePlanner, nameOfSlot } from '../goals/moves/plan.ts';
+import { isAlive, isWanted } from '../model/tasks.ts';
+import { serviceOf } from '../placement/planned.ts';
 import { theCluster } from './cluster.ts';
+import { checkVolumes } from './deployment/check.ts';
+import { conflictsOf, mayConflict, optionWarnings } from './deployment/conflicts.ts';
+import { openSlots, placementWarnings } from './deployment/forecast.ts';
+import { checkPaths } from './deployment/paths.ts';
+import { mayGainTie, newTieNote } from './deployment/ties.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import type { Relocation, VolumeRequests } from './types.ts';
+import { assignCopy } from './volume-assignment.ts';
+import { listCopies } from './volume-listing.ts';
+import { checkRemoval, serviceNeedingCopy } from './volume-removal.ts';
+import { addedWriters, orderWarning, writerWarning } from './writer-warnings.ts';
 
 /** Millions of files take minutes. */
 const measureTimeoutMs = 15 * 60_000;

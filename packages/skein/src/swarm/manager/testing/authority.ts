@@ -1,7 +1,7 @@
 /** For tests: an authority in virtual time, and certificates with any dates. */
 import { createPublicKey } from 'node:crypto';
 import type { Clock } from '../../../base/index.ts';
-import { type OpenAuthority, type OrderState, Refusal } from '../https/types.ts';
+import { type OpenAuthority, type OrderState, Refusal } from '../goals/https/types.ts';
 
 export const dayMs = 24 * 3_600_000;
 

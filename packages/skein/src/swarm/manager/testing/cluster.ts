@@ -18,17 +18,17 @@ import { NodeStatus_State, RootCASchema, TaskState } from '../../../base/swarmki
 import { TestClock } from '../../../base/time/testing-clock.ts';
 import type { NodeVolumes } from '../../rpc/index.ts';
 import { openStore, type Store } from '../../store/index.ts';
-import { type LocalRoute, Quarantine } from '../allocator/index.ts';
+import { type LocalRoute, Quarantine } from '../addresses/index.ts';
 import { createControl } from '../control/index.ts';
-import { ImageOrders } from '../image-orders.ts';
+import { createClusterObjects } from '../control/predefined.ts';
+import type { Control } from '../control/types.ts';
+import { Survey } from '../data/survey.ts';
+import { Mover } from '../goals/moves/mover.ts';
+import { recallAfterRestore } from '../goals/recall.ts';
 import { startManagerLoops } from '../loops.ts';
-import { createClusterObjects } from '../predefined.ts';
-import { Successors } from '../successors/index.ts';
-import { createdMs, isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
-import type { Control } from '../types.ts';
-import { Mover } from '../volumes/mover.ts';
-import { recallAfterRestore } from '../volumes/recall.ts';
-import { Survey } from '../volumes/survey.ts';
+import { createdMs, isAlive, isWanted, setStatus, stateOf } from '../model/tasks.ts';
+import { ImageOrders } from '../replacement/image-orders.ts';
+import { Successors } from '../replacement/index.ts';
 
 /** The state that a fake agent reports for a task that should run. undefined: no change. */
 export type Behaviour = (task: Task) => TaskState | undefined;

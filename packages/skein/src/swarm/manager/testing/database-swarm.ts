@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { isAlive, isWanted } from '../tasks.ts';
-import { changeClaims, isUnderWay, movesIn } from '../volumes/claims.ts';
-import { endWaitForForgottenNodes } from '../volumes/roll-call.ts';
+import { changeClaims, isUnderWay, movesIn } from '../data/claims.ts';
+import { endWaitForForgottenNodes } from '../data/roll-call.ts';
+import { isAlive, isWanted } from '../model/tasks.ts';
 import { World } from './volume-model/world.ts';
 import { type Options, withVolumes } from './volume-specs.ts';
 

@@ -9,9 +9,9 @@ import {
   NodeStatus_State,
   TaskState,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { Loop } from '../loop.ts';
-import { isAlive, stateOf } from '../tasks.ts';
-import { closingMs, Fences } from '../writers/fences.ts';
+import { closingMs, Fences } from '../data/writers/fences.ts';
+import { Loop } from '../model/loop.ts';
+import { isAlive, stateOf } from '../model/tasks.ts';
 import { type Form, forms, WritingCluster } from './writing-cluster.ts';
 
 interface Host {

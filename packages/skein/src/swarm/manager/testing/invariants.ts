@@ -9,8 +9,8 @@ import {
   UpdateStatus_UpdateState,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store } from '../../store/index.ts';
-import { contains, isOverlay, overlaps, parseAddress, parseSubnet, vxlanIdsOption } from '../allocator/index.ts';
-import { isAlive, isWanted, stateOf } from '../tasks.ts';
+import { contains, isOverlay, overlaps, parseAddress, parseSubnet, vxlanIdsOption } from '../addresses/index.ts';
+import { isAlive, isWanted, stateOf } from '../model/tasks.ts';
 import type { TestCluster } from './cluster.ts';
 
 /** All objects, read in one transaction. */

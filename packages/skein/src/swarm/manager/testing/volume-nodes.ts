@@ -6,7 +6,7 @@ import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { partOf } from '../../../base/testing.ts';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { admit, arrivedAs, checkSource, mayOverwrite, type Step, wasMovedAway } from '../../spec/index.ts';
-import { isPath } from '../volumes/claims.ts';
+import { isPath } from '../data/claims.ts';
 
 type CopyOrder = Parameters<NodeVolumes['copy']>[0];
 type Order = Parameters<NodeVolumes['order']>[1];

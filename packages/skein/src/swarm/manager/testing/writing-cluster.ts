@@ -13,10 +13,10 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import { mustWaitFor } from '../../spec/index.ts';
-import { isAlive, isWanted, stateOf } from '../tasks.ts';
-import { claimsIn, Kind } from '../volumes/claims.ts';
-import { serviceName } from '../volumes/data.ts';
-import { orderWarning, undeclaredWriters, writerWarning } from '../writers/warnings.ts';
+import { orderWarning, undeclaredWriters, writerWarning } from '../control/writer-warnings.ts';
+import { claimsIn, Kind } from '../data/claims.ts';
+import { serviceName } from '../data/data.ts';
+import { isAlive, isWanted, stateOf } from '../model/tasks.ts';
 import { TestCluster } from './cluster.ts';
 import { type Change, type Options, withVolumes } from './volume-specs.ts';
 

@@ -2,7 +2,7 @@
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State as NodeState, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
-import { isRebooting } from '../tasks.ts';
+import { isRebooting } from '../model/tasks.ts';
 import type { Happening } from './book.ts';
 import { deploymentOf, stackOf } from './deployments.ts';
 

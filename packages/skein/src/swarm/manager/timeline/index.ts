@@ -1,6 +1,5 @@
 /** timeline: stores what has happened in the last week, and what `observe/alarms` has to remember. */
 
-export { isRebooting } from '../tasks.ts';
 export { type Happening, shortened } from './book.ts';
 export { stackOf } from './deployments.ts';
 export { nameIn } from './names.ts';

@@ -4,7 +4,7 @@ import type { Timeline, TimelineEntry } from '../../../base/engine-api/index.ts'
 import { timelineEntryShape } from '../../../base/engine-api/own-answers.ts';
 import type { Secret } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { deleteInternal, putInternal } from '../internal-secrets.ts';
+import { deleteInternal, putInternal } from '../model/internal-secrets.ts';
 
 const prefix = 'skein-timeline/';
 const pageShape = z.array(timelineEntryShape);

@@ -1,7 +1,7 @@
 /** Writes the timeline on the leader. What the store does not take stays in memory until it does. */
 import { errorText, RepeatedMessages, type Timer } from '../../../base/index.ts';
 import { NotLeader, type StoreEvent, type WriteTransaction } from '../../store/index.ts';
-import type { LoopContext } from '../loop.ts';
+import type { LoopContext } from '../model/loop.ts';
 import { Book, type Happening, limits } from './book.ts';
 import { happeningOf } from './happenings.ts';
 import { pagesOf, putPage } from './pages.ts';

@@ -4,11 +4,14 @@ import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../base/index.ts';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { ContainerStatusSchema, NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { putInternal } from '../internal-secrets.ts';
+import { putInternal } from '../model/internal-secrets.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 import { limits } from './book.ts';
-import { nameIn, Recorder, readTimeline, webhookOf } from './index.ts';
+import { nameIn } from './names.ts';
 import type { TimelineQuery } from './pages.ts';
+import { readTimeline } from './pages.ts';
+import { Recorder } from './recorder.ts';
+import { webhookOf } from './webhook.ts';
 
 const hourMs = 3_600_000;
 

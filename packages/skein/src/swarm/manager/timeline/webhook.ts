@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { invalid } from '../../../base/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { deleteInternal, putInternal } from '../internal-secrets.ts';
+import { deleteInternal, putInternal } from '../model/internal-secrets.ts';
 import { jsonOf } from './pages.ts';
 
 const names = { webhook: 'skein-alarms/webhook', alarms: 'skein-alarms/state' } as const;

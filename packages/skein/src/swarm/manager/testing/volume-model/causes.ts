@@ -5,8 +5,8 @@
 import { isRetired } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
-import { isOnNode, newVolume, satisfiesPlacement } from '../../tasks.ts';
-import { moveOf } from '../../volumes/claims.ts';
+import { moveOf } from '../../data/claims.ts';
+import { isOnNode, newVolume, satisfiesPlacement } from '../../model/tasks.ts';
 import type { TestCluster } from '../cluster.ts';
 import type { FakeNodes, FakeVolume } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';

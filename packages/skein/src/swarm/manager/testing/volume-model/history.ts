@@ -17,9 +17,9 @@ import {
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
 import { judgeMount, type LocalCopy } from '../../../spec/index.ts';
-import { isAlive, isWanted, stateOf } from '../../tasks.ts';
-import { claimsIn, isCurrent, isLegal, isPath, isUnderWay, movesIn, Phase, State } from '../../volumes/claims.ts';
-import { isPrunable } from '../../volumes/needs.ts';
+import { claimsIn, isCurrent, isLegal, isPath, isUnderWay, movesIn, Phase, State } from '../../data/claims.ts';
+import { isPrunable } from '../../data/pruning.ts';
+import { isAlive, isWanted, stateOf } from '../../model/tasks.ts';
 import { setImage } from '../cluster.ts';
 import { emptyDisk, type FakeDisk, type FakeVolume } from '../volume-nodes.ts';
 import { constrain, label, taskOf, withVolumes } from '../volume-specs.ts';

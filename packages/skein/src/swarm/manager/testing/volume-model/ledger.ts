@@ -2,8 +2,8 @@
 import { isRetired, lastGeneration, originalName } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
-import { isPath } from '../../volumes/claims.ts';
-import { serviceName, waitsByDefault } from '../../volumes/data.ts';
+import { isPath } from '../../data/claims.ts';
+import { serviceName, waitsByDefault } from '../../data/data.ts';
 import type { FakeDisk, FakeNode, FakeVolume } from '../volume-nodes.ts';
 import { Causes, keyOf, slotOf, volumesOf, type World, type Write, writes } from './causes.ts';
 import { imageVolumeOf } from './forms.ts';

@@ -1,0 +1,44 @@
+/** Explains why a task does not go to the node that has its data. */
+import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { mayLeaveDownNode } from '../data/failover.ts';
+import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
+import { availableFilter, type FilterContext, filters, fitFilter } from './filters.ts';
+import type { NodeLoad } from './node-load.ts';
+
+/** @returns why the node of a task's data does not take it, and whether that ends by itself. */
+export function obstacleOn(
+  context: FilterContext,
+  task: Task,
+  service: Service,
+  load: NodeLoad | undefined,
+): { why: string; isBrief: boolean; predecessor?: Task } {
+  const { tx } = context;
+  if (!load) return { why: 'was removed from the swarm', isBrief: false };
+  const { node } = load;
+  const availability = node.spec?.availability ?? NodeSpec_Availability.ACTIVE;
+  const isDown = node.status?.state === NodeStatus_State.DOWN;
+  if (availability !== NodeSpec_Availability.ACTIVE)
+    return { why: availability === NodeSpec_Availability.DRAIN ? 'is drained' : 'is paused', isBrief: false };
+  const leaving = tx
+    .tasksByNode(node.id)
+    .filter(
+      (other) =>
+        isOnNode(other) && (!isWanted(other) || (other.serviceId === task.serviceId && other.slot === task.slot)),
+    );
+  const refusal = load.without(leaving, () =>
+    filters.find((filter) => filter !== availableFilter && filter !== fitFilter && !filter.passes(task, load, context)),
+  );
+  if (refusal) return { why: `cannot run the task (${refusal.explain(1, node)})`, isBrief: false };
+  if (isDown)
+    return {
+      why: node.status?.hostAnswers ? 'answers, but its daemon does not' : 'is down',
+      isBrief: !mayLeaveDownNode(tx, service, task, node),
+    };
+  if (!availableFilter.passes(task, load, context)) return { why: 'is not ready yet', isBrief: true };
+  // An unfit node may recover within seconds, so the task stays with its data.
+  if (node.status?.unfit) return { why: `cannot start tasks: ${node.status.unfit.subject}`, isBrief: true };
+  const predecessor = leaving.find((other) => isWanted(other) && isOutdated(tx, service, other));
+  return { why: 'has room when another task has stopped', isBrief: true, ...(predecessor && { predecessor }) };
+}

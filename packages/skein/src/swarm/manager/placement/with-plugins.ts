@@ -1,0 +1,124 @@
+/**
+ * The rules of volumes for those of plugins. A node mounts them as soon as it prepares a task, and some plugins then take
+ * the disk from its last node. So a task gets its node only when the volume is free.
+ */
+import { create } from '@bufbuild/protobuf';
+import { hasPlugin } from '../../../base/swarmkit/features.ts';
+import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { volumesLabel } from '../../spec/index.ts';
+import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { Need, nodeName, Role } from '../data/claims.ts';
+import { mountsOf, policyOf, slotSpecOf } from '../data/data.ts';
+import { explainLostWriter, isWrittenOff } from '../data/failover.ts';
+import { type PluginVolume, pluginVolumesOf } from '../data/plugins.ts';
+import {
+  barredByWriters,
+  type Conflict,
+  conflictOn,
+  explainConflict,
+  holds,
+  isGuarded,
+  isSpread,
+  writerOf,
+} from '../data/writers/rivals.ts';
+import { isOnNode, isOutdated, isWanted, setDesiredState } from '../model/tasks.ts';
+import { type Choice, chooseExcept } from './choose.ts';
+import type { FilterContext } from './filters.ts';
+import type { NodeLoad } from './node-load.ts';
+
+/** For one task. */
+export class PluginPlacement {
+  /** Why the task cannot go to a node, by node. It includes the nodes on which its other data has a writer. */
+  readonly barred: Map<string, string>;
+  readonly #context: FilterContext;
+  readonly #task: Task;
+  readonly #volumes: readonly PluginVolume[];
+  /** Tasks that have to end first. */
+  readonly #writers: { readonly other: Task; readonly volume: string; readonly conflict?: Conflict }[] = [];
+
+  constructor(context: FilterContext, task: Task, found: (volume: string) => string | undefined) {
+    const { tx } = context;
+    this.#context = context;
+    this.#task = task;
+    this.barred = barredByWriters(tx, slotSpecOf(tx, task));
+    this.#volumes = pluginVolumesOf(tx, task, found);
+    for (const own of this.#volumes) {
+      for (const { id, description } of own.isNamed ? [] : tx.list('node'))
+        if (!hasPlugin(description?.engine?.plugins ?? [], 'Volume', own.plugin))
+          this.barred.set(id, `missing plugin ${own.plugin} of volume ${own.volume} on ${nodeName(tx, id)}`);
+      for (const other of own.scope === 'global' ? tx.list('task') : tx.tasksByService(task.serviceId)) {
+        const role = isOnNode(other) ? roleIn(tx, other, own) : undefined;
+        if (role !== undefined && !isWrittenOff(tx, tx.get('service', other.serviceId), other))
+          this.#meet(own, other, role);
+      }
+    }
+  }
+
+  #meet(own: PluginVolume, other: Task, role: Role): void {
+    const { tx } = this.#context;
+    const { volume } = own;
+    const isSameSlot = other.serviceId === this.#task.serviceId && other.slot === this.#task.slot;
+    if (isSameSlot && own.role !== Role.READER) return void this.#writers.push({ other, volume });
+    const [mine, theirs = mine] = [this.#task, other].map(({ serviceId }) => tx.get('service', serviceId));
+    if (own.scope === 'local' || !mine || !theirs) return;
+    const slot = { service: mine, slot: this.#task.slot };
+    const bothWrite = own.role === Role.WRITER && role === Role.WRITER;
+    // A writer that the file has declared once keeps its volume through restarts.
+    const isKept = writerOf(slot).declaration && holds(tx, slot, { volume, reach: 'plugin' });
+    const areSpread = [mine, theirs].every((service) => isSpread(service, { reach: 'plugin' }));
+    const conflict = bothWrite && !isKept && !areSpread && conflictOn(tx, slot, { service: theirs, slot: other.slot });
+    if (conflict) return void this.#writers.push({ other, volume, conflict });
+    const follow = [mine, theirs].every((service) => policyOf(tx, service) === 'follow');
+    const isLeaving = bothWrite && !isWanted(other);
+    if (isLeaving && (!follow || isGuarded(tx, mine, { reach: 'plugin' })))
+      return void this.#writers.push({ other, volume });
+    if (follow) return;
+    const why = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow, unless one is a database`;
+    for (const { id } of tx.list('node')) if (id !== other.nodeId && !this.barred.has(id)) this.barred.set(id, why);
+  }
+
+  /** For a task that has no other data. */
+  choose(candidates: readonly NodeLoad[]): Choice {
+    return chooseExcept(this.#task, candidates, this.barred, this.#context);
+  }
+
+  /** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
+  handOver(tx: WriteTransaction): string | undefined {
+    const { serviceId, slot } = this.#task;
+    const service = tx.get('service', serviceId);
+    const isOwn = (other: Task): boolean => other.serviceId === serviceId && other.slot === slot;
+    const rival = this.#writers.find(({ other }) => !isOwn(other) && isWanted(other));
+    const [first = rival] = rival ? [] : this.#writers;
+    if (!first) return undefined;
+    const [writer, node] = [nameOf(first.other), nodeName(tx, first.other.nodeId)];
+    if (rival?.conflict) return explainConflict(`volume ${rival.volume}`, rival.conflict);
+    for (const { other } of this.#writers)
+      if (service && isOwn(other) && isOutdated(tx, service, other)) setDesiredState(tx, other.id, TaskState.SHUTDOWN);
+    if (tx.get('node', first.other.nodeId)?.status?.state !== NodeStatus_State.DOWN)
+      return `waiting for ${writer} on ${node} to stop, and to unmount volume ${first.volume}`;
+    return explainLostWriter(tx, first.other, `volume ${first.volume}`);
+  }
+
+  /** @returns the list with the plugins that the spec does not name. Otherwise a node could create a local volume instead. */
+  expected(others: readonly ExpectedVolume[]): ExpectedVolume[] {
+    const unnamed = this.#volumes.filter(({ isNamed }) => !isNamed);
+    return [
+      ...others.filter(({ volume }) => !unnamed.some((each) => each.volume === volume)),
+      ...unnamed.map(({ volume, plugin, role }) =>
+        create(ExpectedVolumeSchema, { volume, plugin, role, need: Need.ANY }),
+      ),
+    ];
+  }
+}
+
+const nameOf = ({ serviceAnnotations, slot }: Task): string => `${serviceAnnotations?.name}.${slot}`;
+
+/** @returns how a task uses the volume, if it does. Its service may be gone. */
+function roleIn(tx: ReadTransaction, task: Task, { volume, plugin }: PluginVolume): Role | undefined {
+  const mounts = mountsOf(task.spec).filter(({ source }) => source === volume || source.includes('{{'));
+  if (mounts.length === 0) return undefined;
+  const known = pluginVolumesOf(tx, task, () => plugin).find((each) => each.volume === volume);
+  if (known || tx.get('service', task.serviceId)) return known?.role;
+  return mounts.some(({ source, readOnly }) => source === volume && !readOnly) ? Role.WRITER : undefined;
+}

@@ -1,0 +1,92 @@
+/**
+ * The tasks that have ended without a daemon that could delete their records in gossip. Other nodes would keep those records
+ * as a last resort, and their clients would hang. Nodes know such a task by its addresses.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Clock } from '../../../base/index.ts';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
+import { messages } from '../model/sessions.ts';
+import { isAlive, isOnNode, isWanted, stateOf } from '../model/tasks.ts';
+
+/** Nodes keep the records of a restarted daemon for one minute. */
+const staleMs = 120_000;
+
+export class EndedTasks {
+  readonly #store: Pick<Store, 'view'>;
+  readonly #clock: Clock;
+  /** Node ID → when its last session began. BOUNDED by the nodes. */
+  readonly #sessions = new Map<string, number>();
+  /** Address → when its task ended. BOUNDED by the tasks that end within `staleMs`. */
+  readonly #recent = new Map<string, number>();
+  #addresses: readonly string[] = [];
+
+  constructor(store: Pick<Store, 'view'>, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+    store.view((tx) => this.#collect(tx));
+  }
+
+  /** As `NETWORK_ID ADDRESS`. It is the same array as long as they are the same. */
+  get addresses(): readonly string[] {
+    return this.#addresses;
+  }
+
+  /** A new session may be that of a new daemon, which does not own the records of the former one. */
+  sessionBegan(nodeId: string): void {
+    this.#sessions.set(nodeId, this.#clock.elapsed());
+  }
+
+  notice(events: readonly StoreEvent[]): void {
+    this.#store.view((tx) => {
+      let isConcerned = false;
+      for (const event of events) {
+        if (event.table === 'node' && event.action === 'delete') this.#sessions.delete(event.object.id);
+        if (event.table === 'node' || (event.table === 'task' && this.#noticeTask(tx, event as StoreEvent<'task'>)))
+          isConcerned = true;
+      }
+      if (isConcerned) this.#collect(tx);
+    });
+  }
+
+  /** @returns whether the list may have changed. */
+  #noticeTask(tx: ReadTransaction, { action, object: task, previous = task }: StoreEvent<'task'>): boolean {
+    if (!isOnNode(previous) && !isOnNode(task)) return false;
+    const addresses = addressesOf(previous);
+    if (action !== 'delete' && isAlive(task)) {
+      // A full network gives an address to the next task at once.
+      const reused = addressesOf(task).filter((address) => this.#recent.delete(address));
+      return reused.length > 0 || isSilent(tx.get('node', task.nodeId));
+    }
+    const now = this.#clock.elapsed();
+    // A task that was deleted or orphaned may still run, unless its host was silent.
+    const isReported = !isAlive(task) && stateOf(task) !== TaskState.ORPHANED;
+    const isNewSession = now - (this.#sessions.get(task.nodeId) ?? Number.NEGATIVE_INFINITY) < staleMs;
+    const ended = isReported && isNewSession ? addresses : addresses.filter((each) => this.#addresses.includes(each));
+    for (const address of ended) this.#recent.set(address, now);
+    return ended.length > 0;
+  }
+
+  #collect(tx: ReadTransaction): void {
+    for (const [address, endedAt] of this.#recent)
+      if (this.#clock.elapsed() - endedAt > staleMs) this.#recent.delete(address);
+    const givenUp = tx
+      .list('node')
+      .filter(isSilent)
+      .flatMap(({ id, status }) => {
+        // A task that nothing replaces keeps its connections until the node has missed its heartbeats.
+        const isPatient = status?.message === messages.hostGone;
+        return tx.tasksByNode(id).filter((task) => isOnNode(task) && !(isPatient && isWanted(task)));
+      });
+    const addresses = [...new Set([...this.#recent.keys(), ...givenUp.flatMap(addressesOf)])].sort();
+    if (!isDeepStrictEqual(addresses, this.#addresses)) this.#addresses = addresses;
+  }
+}
+
+const addressesOf = ({ networks }: Task): string[] =>
+  networks.flatMap(({ network, addresses }) => addresses.map((address) => `${network?.id} ${address.split('/')[0]}`));
+
+/** Not even its kernel answers. */
+const isSilent = (node: Node | undefined): boolean =>
+  node?.status?.state === NodeStatus_State.DOWN && !node.status.hostAnswers;

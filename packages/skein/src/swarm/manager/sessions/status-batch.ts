@@ -1,0 +1,96 @@
+import { clone, equals } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { stepWaitIn } from '../../../base/containers/task-waits.ts';
+import type { Clock, Logger, Timer } from '../../../base/index.ts';
+import { TaskState, type TaskStatus, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
+import type { Store } from '../../store/types.ts';
+import { statusBatchMs } from '../model/sessions.ts';
+import { fewerNodes, newVolume } from '../model/tasks.ts';
+import { isImageFirst } from '../replacement/image-orders.ts';
+
+/**
+ * Collects the statuses from agents and writes them together every 100 ms, to save disk writes. The first one after a pause is
+ * written at once.
+ */
+export class StatusBatch {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #managerId: string;
+  /** The latest reported status by task ID. BOUNDED by the number of tasks: only known tasks are accepted. */
+  readonly #pending = new Map<string, TaskStatus>();
+  #timer: Timer | undefined;
+  #writtenAt = Number.NEGATIVE_INFINITY;
+
+  constructor(options: { store: Store; clock: Clock; logger: Logger; managerId: string }) {
+    this.#store = options.store;
+    this.#clock = options.clock;
+    this.#logger = options.logger;
+    this.#managerId = options.managerId;
+  }
+
+  add(taskId: string, status: TaskStatus): void {
+    this.#pending.set(taskId, status);
+    this.#schedule();
+  }
+
+  #schedule(earliest = this.#writtenAt + statusBatchMs): void {
+    this.#timer ??= this.#clock.setTimeout(
+      () => {
+        try {
+          this.flush();
+        } catch (error) {
+          this.#logger.error({ err: error }, 'failed to write task statuses; retrying');
+          this.#schedule(this.#clock.elapsed() + statusBatchMs);
+        }
+      },
+      Math.max(0, earliest - this.#clock.elapsed()),
+    );
+  }
+
+  /** Writes the pending statuses. Ignores deleted tasks, and states lower than the stored one. */
+  flush(): void {
+    this.#clock.clearTimeout(this.#timer);
+    this.#timer = undefined;
+    while (this.#pending.size > 0) this.#write();
+  }
+
+  /** Writes as many as fit into one transaction. */
+  #write(): void {
+    const written: string[] = [];
+    const appliedAt = timestampFromMs(this.#clock.date());
+    this.#store.update((transaction) => {
+      for (const [taskId, reported] of this.#pending) {
+        if (transaction.isFull) return;
+        written.push(taskId);
+        const task = transaction.get('task', taskId);
+        const status = clone(TaskStatusSchema, reported);
+        // Docker's clients show no message.
+        const wait = status.state < TaskState.RUNNING ? stepWaitIn(status.message) : undefined;
+        const isShown = wait !== undefined && isImageFirst(transaction.get('service', task?.serviceId ?? ''));
+        status.err ||= remarkOf(task?.status, reported) || (isShown ? wait : '');
+        if (task === undefined || !isNews(task.status, status)) continue;
+        transaction.update('task', {
+          ...task,
+          status: Object.assign(status, { appliedBy: this.#managerId, appliedAt }),
+        });
+        this.#logger.debug({ task: taskId, state: reported.state, err: reported.err }, 'task status');
+      }
+    });
+    for (const taskId of written) this.#pending.delete(taskId);
+    this.#writtenAt = this.#clock.elapsed();
+  }
+}
+
+/** @returns the scheduler's remark about a task that has not ended. */
+function remarkOf(stored: TaskStatus | undefined, reported: TaskStatus): string {
+  const isRemark = [fewerNodes, newVolume].some((start) => stored?.err.startsWith(start));
+  return stored && isRemark && reported.state <= TaskState.RUNNING ? stored.err : '';
+}
+
+function isNews(stored: TaskStatus | undefined, reported: TaskStatus): boolean {
+  if (stored === undefined) return true;
+  if (reported.state !== stored.state) return reported.state > stored.state;
+  const { appliedBy, appliedAt } = stored;
+  return !equals(TaskStatusSchema, stored, Object.assign(clone(TaskStatusSchema, reported), { appliedBy, appliedAt }));
+}
