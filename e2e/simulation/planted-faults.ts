@@ -14,17 +14,17 @@ const [manager, membership] = ['skein/src/swarm/manager', 'skein/src/swarm/node/
 export const faultsOfRules: Record<RuleName, Fault> = {
   // A command is answered before its commit is safe.
   changes: [`${manager}/manager.ts`, 'return this.#replication.store.settled(since);', 'return Promise.resolve();'],
-  commands: [`${manager}/data-path/begin.ts`, 'if (port === gossipPort)', 'if (port !== gossipPort)'],
-  effects: [`${manager}/volumes/mover.ts`, "{ phase: Phase.DONE, error: '' }", "{ phase: Phase.FAILED, error: '' }"],
-  rest: [`${manager}/orchestrator/scale.ts`, 'occupied.length - replicas)', 'occupied.length - replicas - 1)'],
-  errors: [`${manager}/dispatcher/host-watch.ts`, 'news.signal])).catch(() => {});', 'news.signal]));'],
-  grace: [`${manager}/dispatcher/constants.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
-  failover: [`${manager}/failover.ts`, "? 'patient' : 'fast';", "? 'patient' : 'patient';"],
-  updates: [`${manager}/orchestrator/rollout.ts`, 'preparing >= parallelism', 'preparing > parallelism'],
+  commands: [`${manager}/members/data-path/begin.ts`, 'if (port === gossipPort)', 'if (port !== gossipPort)'],
+  effects: [`${manager}/goals/moves/mover.ts`, "{ phase: Phase.DONE, error: '' }", "{ phase: Phase.FAILED, error: '' }"],
+  rest: [`${manager}/goals/scale.ts`, 'occupied.length - replicas)', 'occupied.length - replicas - 1)'],
+  errors: [`${manager}/sessions/host-watch.ts`, 'news.signal])).catch(() => {});', 'news.signal]));'],
+  grace: [`${manager}/model/sessions.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
+  failover: [`${manager}/data/failover.ts`, "? 'patient' : 'fast';", "? 'patient' : 'patient';"],
+  updates: [`${manager}/goals/rollout.ts`, 'preparing >= parallelism', 'preparing > parallelism'],
   serves: ['skein/src/tasks/executor/readiness.ts', 'if (ports.length === 0) return false;', 'if (true) return true;'],
   // An order counts as done when it is placed.
   images: [
-    `${manager}/successors/successors.ts`,
+    `${manager}/replacement/successors.ts`,
     "if (state === State.READY) return { is: 'ready'",
     "if (state !== State.FAILED) return { is: 'ready'",
   ],
@@ -33,37 +33,37 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   // A new daemon has no list until a manager answers.
   listed: ['skein/src/tasks/executor/service-list.ts', 'if (stored) this.#apply(', 'if (false) this.#apply('],
   waits: [
-    `${manager}/expected-task.ts`,
+    `${manager}/sessions/expected-task.ts`,
     'isWanted(task) && hasPlace(task)',
     'isWanted(task) && task.status?.state === TaskState.RUNNING && hasPlace(task)',
   ],
   // Nodes ignore the leader's word.
   ended: ['skein/src/net/balancer/services/cluster-services.ts', 'this.#endedTasks.size === 0', 'true'],
   names: ['gossip/src/networkdb/newcomers.ts', 'if (each !== newest) this.#end(each);', 'if (false) this.#end(each);'],
-  addresses: [`${manager}/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
+  addresses: [`${manager}/addresses/restore-wait.ts`, 'setAwaited(tx, ownNodeId)', 'undefined'],
   database: ['skein/src/swarm/spec/volumes.ts', "(waitsByDefault ? 'wait' : 'follow')", "'follow'"],
   writers: ['skein/src/tasks/executor/exclusive-slots.ts', 'other of this.#runtime.running()', 'other of []'],
   // Any drain counts as the user's word that the host is off.
   plugins: [
-    `${manager}/failover.ts`,
+    `${manager}/data/failover.ts`,
     'if (!node) return true;',
     'if (!node || node.spec?.availability === NodeSpec_Availability.DRAIN) return true;',
   ],
   // A run that is over ten seconds late is left out.
   due: [
-    `${manager}/cron/status.ts`,
+    `${manager}/goals/cron/status.ts`,
     'serve(status, isOnlyOne ? due : now);',
     'serve(status, isOnlyOne ? due : now); if (now - due > 10_000) return;',
   ],
   // A run fails over like any other task.
-  repeats: [`${manager}/failover.ts`, "if (service.scheduleStatus) return 'never';", ''],
+  repeats: [`${manager}/data/failover.ts`, "if (service.scheduleStatus) return 'never';", ''],
   removed: [
-    `${manager}/dispatcher/dispatcher.ts`,
+    `${manager}/sessions/dispatcher.ts`,
     "if (event.action === 'delete') this.#removed(event.object.id);",
     '',
   ],
-  demoted: [`${manager}/group/key-exchange.ts`, 'if (isManager(nodeId))', 'if (true)'],
-  unlock: [`${manager}/file-encryption.ts`, 'keys.lock(wanted?.key);', 'keys.lock(wanted?.key.toReversed());'],
+  demoted: [`${manager}/members/group/key-exchange.ts`, 'if (isManager(nodeId))', 'if (true)'],
+  unlock: [`${manager}/members/file-encryption.ts`, 'keys.lock(wanted?.key);', 'keys.lock(wanted?.key.toReversed());'],
   restore: ['skein/src/swarm/node/backup.ts', "['node.json', 'keys.json', ", "['node.json', "],
 };
 
