@@ -1,6 +1,5 @@
 /** The direction of dependencies between folders (docs/internals/architecture.md). */
 const skein = 'packages/skein/src';
-const manager = `${skein}/swarm/manager`;
 const tests = '\\.test\\.ts$|/testing/';
 
 /**
@@ -19,6 +18,7 @@ const rowsIn = {
     ['base'],
   ],
   'tasks/': [['reach'], ['exec', 'https', 'image-sharing', 'volumes'], ['executor']],
+  'observe/': [['alarms'], ['doctor', 'trace'], ['facts'], ['clients', 'traffic'], ['host', 'causes'], ['model']],
   'runtime/': [['buildkit'], ['build', 'standalone'], ['container'], ['images', 'logs'], ['containerd', 'registry']],
   'swarm/': [
     ['node'],
@@ -74,13 +74,13 @@ module.exports = {
       from: {},
       to: { path: `^${skein}/`, pathNot: `^${skein}/(${rowsIn[''].flat().join('|')})/` },
     },
-    {
-      name: 'folders-of-the-manager-use-only-rows',
+    ...['swarm/manager/', 'observe/'].map((parent) => ({
+      name: `folders-of-${parent.replaceAll('/', '-')}use-only-rows`,
       severity: 'error',
       comment: 'The files at its root put the folders together, and a new folder needs a row',
-      from: { path: `^${manager}/[^/]+/`, pathNot: tests },
-      to: { path: `^${manager}/`, pathNot: `^${manager}/(${rowsIn['swarm/manager/'].flat().join('|')})/` },
-    },
+      from: { path: `^${skein}/${parent}[^/]+/`, pathNot: tests },
+      to: { path: `^${skein}/${parent}`, pathNot: `^${skein}/${parent}(${rowsIn[parent].flat().join('|')})/` },
+    })),
     { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
     {
       name: 'netlink-stands-alone',
@@ -101,7 +101,7 @@ module.exports = {
       from: { path: '^packages/dashboard/' },
       to: {
         path: '^packages/(netlink|gossip|skein)/',
-        pathNot: `^${skein}/(base/engine-api/|(observe/(traffic|doctor|trace)/types|observe/host/report|base/policy/api)\\.ts$)`,
+        pathNot: `^${skein}/(base/engine-api/|(observe/(model/(findings|trace)|traffic/types|host/report)|base/policy/api)\\.ts$)`,
       },
     },
     {

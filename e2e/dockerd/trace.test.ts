@@ -8,7 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { injectFault, removeFault } from '../../packages/skein/src/lab/index.ts';
-import type { Hop, TraceReport } from '../../packages/skein/src/observe/trace/types.ts';
+import type { Hop, TraceReport } from '../../packages/skein/src/observe/model/trace.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
 

@@ -13,7 +13,7 @@ import {
 } from '../../packages/skein/src/lab/index.ts';
 import { Lab } from '../../packages/skein/src/lab/lab.ts';
 import { setPlugged } from '../../packages/skein/src/lab/wiring.ts';
-import { type CheckName, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
+import { type CheckName, symptomChecks } from '../../packages/skein/src/observe/model/findings.ts';
 import { assertHealthy } from './health.ts';
 import { removeOnStop } from './stop.ts';
 import { createSwarm } from './swarm.ts';

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import type { Lab } from '../../packages/skein/src/lab/index.ts';
-import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
+import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/observe/model/findings.ts';
 import { callApi } from './api.ts';
 
 /** The option of `skein doctor` that leaves out the symptoms. */

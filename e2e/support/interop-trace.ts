@@ -1,6 +1,6 @@
 /** `skein trace` to a task of dockerd, which cannot be asked. */
 import assert from 'node:assert/strict';
-import type { TraceReport } from '../../packages/skein/src/observe/trace/types.ts';
+import type { TraceReport } from '../../packages/skein/src/observe/model/trace.ts';
 import { callApi } from './api.ts';
 import { eventually } from './cluster.ts';
 import type { MixedSwarm } from './mixed.ts';

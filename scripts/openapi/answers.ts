@@ -1,6 +1,7 @@
 /** The JSON that the `/skein` routes answer. Each export becomes a schema of that name, with its comments as descriptions. */
-import type { DoctorReport } from '../../packages/skein/src/observe/doctor/types.ts';
+
 import type { Doctor } from '../../packages/skein/src/observe/index.ts';
+import type { DoctorReport } from '../../packages/skein/src/observe/model/findings.ts';
 
 export type {
   BuildResult,
@@ -29,10 +30,10 @@ export type {
   PolicySuggestions,
 } from '../../packages/skein/src/base/policy/api.ts';
 export type { GossipReport } from '../../packages/skein/src/net/cluster/index.ts';
-export type { FindingsUpdate } from '../../packages/skein/src/observe/doctor/types.ts';
 export type { UsageReport } from '../../packages/skein/src/observe/host/report.ts';
 export type { HostFacts } from '../../packages/skein/src/observe/index.ts';
-export type { TraceReport } from '../../packages/skein/src/observe/trace/types.ts';
+export type { FindingsUpdate } from '../../packages/skein/src/observe/model/findings.ts';
+export type { TraceReport } from '../../packages/skein/src/observe/model/trace.ts';
 export type { ClusterState, FlowsReport, FlowsUpdate } from '../../packages/skein/src/observe/traffic/types.ts';
 
 export type DoctorAnswer = DoctorReport & {

@@ -1,9 +1,9 @@
 /** A generated cluster of the size that the dashboard is made for: 20 hosts, 200 services, 2,000 tasks. */
 import type { Timeline } from '../../../packages/skein/src/base/engine-api/timeline.ts';
 import type { PolicyReach } from '../../../packages/skein/src/base/policy/api.ts';
-import type { Finding, FindingsUpdate } from '../../../packages/skein/src/observe/doctor/types.ts';
 import type { UsageReport } from '../../../packages/skein/src/observe/host/report.ts';
-import type { TraceReport } from '../../../packages/skein/src/observe/trace/types.ts';
+import type { Finding, FindingsUpdate } from '../../../packages/skein/src/observe/model/findings.ts';
+import type { TraceReport } from '../../../packages/skein/src/observe/model/trace.ts';
 import type { ClusterState, Flow, FlowsUpdate } from '../../../packages/skein/src/observe/traffic/types.ts';
 
 const size = { hosts: 20, stacks: 24, tasksPerService: 10 } as const;

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../packages/gossip/src/simulation/seeded-random.ts';
 import { testSeed } from '../../../packages/skein/src/base/testing.ts';
 import { isProblem } from '../../../packages/skein/src/observe/doctor/index.ts';
-import { symptomChecks } from '../../../packages/skein/src/observe/doctor/types.ts';
+import { symptomChecks } from '../../../packages/skein/src/observe/model/findings.ts';
 import { Cluster } from '../../support/cluster.ts';
 import { assertHealthy, onlyCauses } from '../../support/health.ts';
 import { until } from '../../support/patience.ts';

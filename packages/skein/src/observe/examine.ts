@@ -5,8 +5,7 @@ import { errorText, hasCode, invalid, SkeinError, withTimeout } from '../base/in
 import { isOutdatedVersion } from '../base/swarmkit/features.ts';
 import type { Queries } from '../swarm/rpc/queries.ts';
 import type { JsonValue, QueriedNode } from '../swarm/rpc/types.ts';
-import type { Experiment } from './doctor/connection-facts.ts';
-import { experimentsQuestion, type Order, plannedExperiments } from './doctor/experiments.ts';
+import { type Order, plannedExperiments } from './doctor/experiments.ts';
 import {
   type CheckName,
   type ClusterFacts,
@@ -21,7 +20,9 @@ import {
   reportOn,
   type Snapshot,
 } from './doctor/index.ts';
-import type { HostCondition } from './host/types.ts';
+import type { Experiment } from './model/connection-facts.ts';
+import { experimentsQuestion } from './model/connection-facts.ts';
+import type { HostCondition } from './model/host.ts';
 
 const questions = { facts: 'facts', records: 'records', condition: 'condition' } as const;
 /** Networks whose records are compared one by one. */

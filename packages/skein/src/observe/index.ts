@@ -1,15 +1,19 @@
 /**
  * observe: finds out why packets do not arrive.
  *
- * `facts/` describes this host: what the daemon knows, and what the kernel contains. `doctor/` compares the facts of all
- * hosts and reports findings; it is a set of pure functions. `trace/` follows packets between two containers. `traffic/`
- * counts the traffic between endpoints. `host/` watches the host's own resources. `alarms/` sends findings to the webhook.
+ * A folder imports only the rows below its own:
+ *
+ *     alarms            sends findings to the webhook
+ *     doctor, trace     compare the facts of all hosts, with pure functions; follow packets between two containers
+ *     facts             describes this host: what the daemon knows, and what the kernel contains
+ *     clients, traffic  watch the clients of published ports; count the traffic between endpoints
+ *     host, causes      watch the host's own resources; hold the limits and explanations that doctor and trace share
+ *     model             the JSON of facts, findings and traces
  */
 
 export { Alarms, type Proxies, post } from './alarms/index.ts';
 export { BackgroundDoctor } from './background.ts';
 export { OutsideClients } from './clients/outside-clients.ts';
-export type { FailedConnections } from './doctor/connection-facts.ts';
 export type {
   ClusterFacts,
   Finding,
@@ -35,8 +39,9 @@ export { StrainMeter } from './facts/strain.ts';
 export { ClusterUsage } from './host/cluster-usage.ts';
 export { DiskSurvey } from './host/disk-survey.ts';
 export { taskUsage } from './host/task-usage.ts';
-export type { HostUsage } from './host/types.ts';
 export { HostWatch } from './host/watch.ts';
+export type { FailedConnections } from './model/connection-facts.ts';
+export type { HostUsage } from './model/host.ts';
 export {
   Experimenter,
   type ReadRecords,

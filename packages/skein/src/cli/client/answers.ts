@@ -3,7 +3,7 @@ import type { CallOptions, EngineClient } from '../../base/engine-api/client.ts'
 import { EngineError } from '../../base/engine-client/errors.ts';
 import type { PolicyCheck, PolicyStatus, PolicySuggestions } from '../../base/policy/index.ts';
 import type { DoctorReport, Snapshot } from '../../observe/doctor/index.ts';
-import type { TraceReport } from '../../observe/trace/types.ts';
+import type { TraceReport } from '../../observe/model/trace.ts';
 import type { FlowsReport } from '../../observe/traffic/types.ts';
 
 export interface Reports {

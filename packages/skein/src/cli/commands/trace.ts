@@ -3,7 +3,7 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { EngineClient } from '../../base/engine-api/index.ts';
 import { jsonText } from '../../base/text/json-text.ts';
-import type { Cause, TracedTask, TraceReport, TraceRequest } from '../../observe/trace/types.ts';
+import type { Cause, TracedTask, TraceReport, TraceRequest } from '../../observe/model/trace.ts';
 import { askReport } from '../client/answers.ts';
 import { command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';

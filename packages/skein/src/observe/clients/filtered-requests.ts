@@ -1,7 +1,7 @@
 /** Finds the requests that rp_filter drops. They leave no conntrack entry, so only a capture shows their addresses. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type FilterInstruction, formatAddress, type NetworkNamespace, PacketSocket } from '@skein/netlink';
-import { reversePathDrops } from '../facts/host.ts';
+import { reversePathDrops } from '../host/kernel.ts';
 
 /** A client repeats its first SYN after a second. Nodes wait 4 s for each other's facts. */
 const capture = { stepMs: 300, steps: 7, bufferBytes: 1 << 20, framesPerStep: 500 } as const;

@@ -3,7 +3,7 @@
  * are no fault by themselves: scanners and floods leave many. It sends nothing to any client.
  */
 import { familyOf, type NetworkNamespace, Prefix } from '@skein/netlink';
-import type { FailingClient, ReplyWay } from '../doctor/client-facts.ts';
+import type { FailingClient, ReplyWay } from '../model/client-facts.ts';
 import { type Door, type DoorSources, doorsOf } from './doors.ts';
 import { FilteredRequests, type Syn } from './filtered-requests.ts';
 import { type Attempts, completedHandshakes, halfOpenHandshakes } from './handshakes.ts';

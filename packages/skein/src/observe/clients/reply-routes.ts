@@ -11,7 +11,7 @@ import {
 } from '@skein/netlink';
 import { ignoring } from '../../base/index.ts';
 import { isOurAlias, routeTowards } from '../../net/links/index.ts';
-import type { ReplyStep, ReplyWay } from '../doctor/client-facts.ts';
+import type { ReplyStep, ReplyWay } from '../model/client-facts.ts';
 import type { Door } from './doors.ts';
 
 /** RT_TABLE_MAIN and RT_TABLE_LOCAL, linux/rtnetlink.h. */

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import type { HostProblem } from '../host/types.ts';
+import type { ClusterFacts, HostFacts, ReplicaFacts, Snapshot } from '../model/facts.ts';
+import type { Finding } from '../model/findings.ts';
+import type { HostProblem } from '../model/host.ts';
 import { withSymptoms } from './causes.ts';
-import type { ClusterFacts, HostFacts, ReplicaFacts, Snapshot } from './facts.ts';
 import { availableChecks, declaredKinds, isCause, isProblem, reportOn } from './index.ts';
-import type { Finding } from './types.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
 const { cluster = assert.fail() } = recorded;

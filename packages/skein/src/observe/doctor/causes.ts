@@ -1,6 +1,7 @@
 /** Tells causes from their symptoms, so that one cause counts once and sends one alarm. Pure. */
+
+import type { Finding } from '../model/findings.ts';
 import { kindOf } from './kind.ts';
-import type { Finding } from './types.ts';
 import { isProblem } from './verdict.ts';
 
 /** @returns the findings in the same order. A symptom names the finding that stands for its cause. */

@@ -1,5 +1,7 @@
 /** Runs the checks on a snapshot. Pure. */
 
+import type { Snapshot } from '../model/facts.ts';
+import { allChecks, type CheckName, type DoctorReport, type Finding, symptomChecks } from '../model/findings.ts';
 import { withSymptoms } from './causes.ts';
 import { checkAddresses } from './checks/addresses.ts';
 import { checkPrograms, checkStandalone } from './checks/applications.ts';
@@ -38,10 +40,8 @@ import { checkVersions } from './checks/versions.ts';
 import { checkVolumes } from './checks/volumes.ts';
 import { checkWebhook } from './checks/webhook.ts';
 import { checkWireguard } from './checks/wireguard.ts';
-import type { Snapshot } from './facts.ts';
 import { findingKind } from './kind.ts';
 import { roundTripsOf } from './round-trips.ts';
-import { allChecks, type CheckName, type DoctorReport, type Finding, symptomChecks } from './types.ts';
 import { isProblem, verdictOf } from './verdict.ts';
 import { View } from './view.ts';
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { isHeavyLoss } from '../causes/loss.ts';
+import type { HostFacts, Snapshot, TrafficFacts } from '../model/facts.ts';
 import { reportOn } from './diagnose.ts';
-import type { HostFacts, Snapshot, TrafficFacts } from './facts.ts';
-import { isHeavyLoss } from './loss.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
 const [first = assert.fail(), second = assert.fail()] = recorded.hosts;

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import type { ContainerFacts, HostFacts, Snapshot } from '../model/facts.ts';
 import { reportOn } from './diagnose.ts';
-import type { ContainerFacts, HostFacts, Snapshot } from './facts.ts';
 import { type Finding, selectChecks } from './index.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import type { ConnectionFacts, Experiment, FailedConnections } from './connection-facts.ts';
+import type { ConnectionFacts, Experiment, FailedConnections } from '../model/connection-facts.ts';
+import type { ContainerFacts, HostFacts, Snapshot, TrafficFacts } from '../model/facts.ts';
 import { reportOn } from './diagnose.ts';
 import { plannedExperiments } from './experiments.ts';
-import type { ContainerFacts, HostFacts, Snapshot, TrafficFacts } from './facts.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
 const containers = recorded.hosts.flatMap((host) => host.containers);

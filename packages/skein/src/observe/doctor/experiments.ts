@@ -1,13 +1,12 @@
 /** Chooses the doctor's experiments, and reads their results. Pure. */
-import type { Hop } from '../trace/types.ts';
-import type { Ends, Experiment } from './connection-facts.ts';
-import type { Snapshot } from './facts.ts';
-import type { Explanation } from './kind.ts';
-import type { Finding, Possibility } from './types.ts';
+
+import type { Ends, Experiment } from '../model/connection-facts.ts';
+import { experimentsPerHost } from '../model/connection-facts.ts';
+import type { Snapshot } from '../model/facts.ts';
+import type { Explanation, Finding, Possibility } from '../model/findings.ts';
+import type { Hop } from '../model/trace.ts';
 import { isCause } from './verdict.ts';
 
-export const experimentsQuestion = 'experiments';
-export const experimentsPerHost = 4;
 const mostExperiments = 16;
 
 /** `formerName`: the service that had the address some minutes ago. */

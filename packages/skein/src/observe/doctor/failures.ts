@@ -1,24 +1,9 @@
-/** Judges the failed connections of a container, and finds out whose address they use. Pure. */
-import type { Ends, FailedConnections } from './connection-facts.ts';
-import type { ContainerFacts, HostFacts, Snapshot } from './facts.ts';
-import type { Finding } from './types.ts';
-import { isLoopback } from './view.ts';
-
-/** Below this number, a share says little. */
-export const leastFailures = 3;
-export const failedShare = 0.05;
-/** How long a finding lasts after the last failure: if a connection has succeeded since, and if none was tried. */
-export const lastsMs = { recovered: 10_000, untried: 45_000 } as const;
-
-export const failuresOf = ({ refused, unreachable, unanswered, portless }: FailedConnections): number =>
-  refused + unreachable + unanswered + portless;
-
-export function isFailing(failed: FailedConnections): boolean {
-  const { connected, quietMs, isRecovered } = failed;
-  const failures = failuresOf(failed);
-  const lasts = isRecovered ? lastsMs.recovered : lastsMs.untried;
-  return failures >= leastFailures && failures > (failures + connected) * failedShare && quietMs < lasts;
-}
+/** Finds out whose address the failed connections of a container use. Pure. */
+import { isFailing } from '../causes/failing.ts';
+import type { Ends, FailedConnections } from '../model/connection-facts.ts';
+import { isLoopback } from '../model/connection-facts.ts';
+import type { ContainerFacts, HostFacts, Snapshot } from '../model/facts.ts';
+import type { Finding } from '../model/findings.ts';
 
 export const clientOf = ({ service, name }: Pick<Ends, 'service' | 'name'>): string => service || name;
 

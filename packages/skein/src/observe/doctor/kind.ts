@@ -1,5 +1,5 @@
 /** Kinds of findings. Each is declared once, beside the check that finds it, and the reference lists the declarations. */
-import type { CheckName, Finding, Possibility } from './types.ts';
+import type { CheckName, Explanation, Finding } from '../model/findings.ts';
 
 export interface Kind {
   /** Scripts and alerts match it, so it never changes. */
@@ -21,13 +21,6 @@ export interface Kind {
   /** A note that the text report shows in full, with its remedy. */
   readonly isAdvice?: true;
 }
-
-/** A finding has a cause, or possible ones, or needs neither because its subject says everything. */
-export type Explanation = Pick<Finding, 'seen' | 'tested'> &
-  (
-    | { readonly because?: string; readonly possible?: never; readonly remedy: string }
-    | { readonly because?: never; readonly possible: readonly Possibility[]; readonly remedy?: string }
-  );
 
 export type Texts = Explanation &
   Pick<Finding, 'severity' | 'subject' | 'affects' | 'about' | 'evidence' | 'unchecked' | 'flow' | 'connection'>;

@@ -1,5 +1,5 @@
 /** Sums up the round trips that the hosts have measured. Pure. */
-import type { RoundTrips } from './types.ts';
+import type { RoundTrips } from '../model/findings.ts';
 import { between, type View } from './view.ts';
 
 /** These are all pairs of five hosts. A hundred hosts have 4,950. */

@@ -1,6 +1,6 @@
 import { invalid } from '../../base/errors.ts';
+import type { CheckName } from '../model/findings.ts';
 import { availableChecks } from './diagnose.ts';
-import type { CheckName } from './types.ts';
 
 /**
  * @param only names of the checks to run. By default, all.

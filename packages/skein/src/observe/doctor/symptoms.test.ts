@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import type { ClusterFacts, HostFacts, ScopedPortFacts, Snapshot, TrafficFacts } from '../model/facts.ts';
+import { symptomChecks } from '../model/findings.ts';
 import { reportOn } from './diagnose.ts';
-import type { ClusterFacts, HostFacts, ScopedPortFacts, Snapshot, TrafficFacts } from './facts.ts';
-import { symptomChecks } from './types.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
 const healthy: Snapshot = { ...recorded, traffic: [] };

@@ -1,5 +1,5 @@
 /** The one verdict of the command, the dashboard and the alert rules. Pure. */
-import type { Finding, FindingsUpdate, Verdict } from './types.ts';
+import type { Finding, FindingsUpdate, Verdict } from '../model/findings.ts';
 
 export const isProblem = ({ severity }: Finding): boolean => severity !== 'note';
 

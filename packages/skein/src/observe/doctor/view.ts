@@ -1,9 +1,10 @@
 /** Names for the things in a snapshot. */
 
 import { overlapsText } from '../../base/network/subnet.ts';
-import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from './facts.ts';
-import { isHeavyLoss, lossyHosts } from './loss.ts';
-import type { CheckName } from './types.ts';
+import { isHeavyLoss, lossyHosts } from '../causes/loss.ts';
+import { renewCommand } from '../causes/remedies.ts';
+import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from '../model/facts.ts';
+import type { CheckName } from '../model/findings.ts';
 
 /** `web.1.x3k…` → `web.1`. */
 export function shortName({ name, service }: Pick<ContainerFacts, 'name' | 'service'>): string {
@@ -145,9 +146,6 @@ export class View {
   }
 }
 
-export const renewCommand = ({ service, name }: Pick<ContainerFacts, 'service' | 'name'>): string =>
-  service === '' ? `docker restart ${name}` : `docker service update --force ${service}`;
-
 /** @returns the same text for both directions. */
 export const between = (one: string, other: string): string => [one, other].sort().join(' <-> ');
 
@@ -159,5 +157,3 @@ export const aboutContainer = ({ service, name }: Pick<ContainerFacts, 'service'
   services: [service || name],
   nodes: [hostname],
 });
-
-export const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';

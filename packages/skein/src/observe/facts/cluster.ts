@@ -25,7 +25,7 @@ import {
 } from '../../swarm/manager/index.ts';
 import { webhookOf } from '../../swarm/manager/timeline/index.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
-import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';
+import type { ClusterFacts, ScopedPortFacts } from '../model/facts.ts';
 import { doubtfulVolumes, leftVolumes } from './left-volumes.ts';
 import { placementOf } from './placement.ts';
 import { replicasOf } from './replicas.ts';

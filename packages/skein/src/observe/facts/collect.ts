@@ -22,7 +22,7 @@ import {
   type NetworkFacts,
   type NodeFacts,
   type RepairFacts,
-} from '../doctor/facts.ts';
+} from '../model/facts.ts';
 import { hasStoppedProcess, stalledPortsIn } from './applications.ts';
 import { inspectContainer } from './containers.ts';
 import { addressesOf, limitsOf, linksOf, rivalsOf } from './host.ts';

@@ -6,9 +6,9 @@ import { plainAddress, routeTowards } from '../../net/links/index.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/index.ts';
 import { skippedChecks } from '../../swarm/spec/index.ts';
-import type { ConnectionFacts, FailedConnections, StalledConnections } from '../doctor/connection-facts.ts';
-import { failuresOf, isFailing, leastFailures } from '../doctor/failures.ts';
-import { isLoopback } from '../doctor/view.ts';
+import { failuresOf, isFailing, leastFailures } from '../causes/failing.ts';
+import type { ConnectionFacts, FailedConnections, StalledConnections } from '../model/connection-facts.ts';
+import { isLoopback } from '../model/connection-facts.ts';
 import { inodeOf } from '../traffic/dropped.ts';
 import type { FailedTarget, Verdicts } from '../traffic/index.ts';
 

@@ -11,7 +11,7 @@ import {
 import { resolverAddress } from '../../net/discovery/index.ts';
 import { plainAddress, routeTowards } from '../../net/links/index.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
-import type { ContainerFacts, PublicationFacts } from '../doctor/facts.ts';
+import type { ContainerFacts, PublicationFacts } from '../model/facts.ts';
 import { dropRule, foreignTables } from './firewall.ts';
 
 type Endpoint = ContainerReport['endpoints'][number];

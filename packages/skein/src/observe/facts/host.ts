@@ -4,7 +4,7 @@ import { type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
 import { ignoring } from '../../base/errors.ts';
 import { descriptorLimit, openDescriptors } from '../../base/host/descriptor-limit.ts';
 import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../net/links/index.ts';
-import type { HostFacts } from '../doctor/facts.ts';
+import type { HostFacts } from '../model/facts.ts';
 
 /** The kernel's main routing table (linux/rtnetlink.h RT_TABLE_MAIN). */
 const mainTable = 254;
@@ -41,13 +41,6 @@ export function limitsOf(host: NetworkNamespace): HostFacts['limits'] {
 function numberIn(file: string): number | undefined {
   // ENOENT: the kernel module is not loaded, or only the first namespace has the setting.
   return ignoring(['ENOENT'], () => Number(readFileSync(file, 'utf8')));
-}
-
-/** @returns how many packets rp_filter has dropped, as `nstat -a TcpExtIPReversePathFilter` shows. */
-export function reversePathDrops(host: NetworkNamespace): number {
-  const text = host.run(() => readFileSync('/proc/thread-self/net/netstat', 'utf8'));
-  const [names = [], values = []] = text.split('\n').map((line) => line.split(' '));
-  return Number(values[names.indexOf('IPReversePathFilter')] ?? 0);
 }
 
 /** @returns the addresses of links in these namespaces. */

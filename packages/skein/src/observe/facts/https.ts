@@ -7,7 +7,7 @@ import { proxyHeader } from '../../base/labels/index.ts';
 import { type Control, findProxy, httpsStatus, labelsOf, thumbprintOf } from '../../swarm/manager/index.ts';
 import type { NodeQueries } from '../../swarm/rpc/index.ts';
 import { skippedChecks } from '../../swarm/spec/index.ts';
-import type { HttpsFacts, PublicNameFacts } from '../doctor/facts.ts';
+import type { HttpsFacts, PublicNameFacts } from '../model/facts.ts';
 
 const lookup = { timeout: 1_500, tries: 1 } as const;
 const visitMs = 2_000;

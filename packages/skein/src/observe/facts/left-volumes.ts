@@ -1,7 +1,7 @@
 /** The data that slots have left behind or missed, from the manager's store. Pure. */
 import { claimsIn, isCurrent, newerThan, nodeName, slotName, VolumeState } from '../../swarm/manager/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
-import type { ClusterFacts } from '../doctor/facts.ts';
+import type { ClusterFacts } from '../model/facts.ts';
 
 export function leftVolumes(tx: ReadTransaction): NonNullable<ClusterFacts['leftVolumes']> {
   const claims = claimsIn(tx);

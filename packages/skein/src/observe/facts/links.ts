@@ -1,6 +1,6 @@
 /** The repairs of Skein's links on this host, and the links that are still damaged. */
 import { type LinkIncident, type LinkReport, linkDeleted } from '../../net/links/index.ts';
-import type { LinkFacts, LinkIncidentFacts } from '../doctor/link-facts.ts';
+import type { LinkFacts, LinkIncidentFacts } from '../model/link-facts.ts';
 
 export function linkFacts({ repairs, faults }: LinkReport): LinkFacts {
   return {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type DiskSpace, lackOf } from '../../base/host/disk-space.ts';
 import { processFile } from '../../base/host/processes.ts';
 import { brokenMount, type ContainerInspect, parseMountTable } from '../../runtime/container/index.ts';
-import type { MountFacts, MountFault } from '../doctor/task-facts.ts';
+import type { MountFacts, MountFault } from '../model/task-facts.ts';
 
 /** These answer from the kernel's memory. Any other file system may have a server that hangs. */
 const localTypes = /^(tmpfs|ramfs|devtmpfs|ext[234]|xfs|btrfs|zfs|f2fs|vfat|overlay|proc|sysfs|cgroup2?)$/;

@@ -3,7 +3,7 @@ import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js'
 import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, type Resources, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { parseConstraints, satisfiesConstraints } from '../../swarm/spec/index.ts';
-import type { PlacementFacts } from '../doctor/task-facts.ts';
+import type { PlacementFacts } from '../model/task-facts.ts';
 
 const amounts = {
   memory: (resources?: Resources): number => Number(resources?.memoryBytes ?? 0n),

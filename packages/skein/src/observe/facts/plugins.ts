@@ -1,6 +1,6 @@
 /** Finds the volume plugins that do not work. */
 import type { ContainerRuntime } from '../../runtime/container/index.ts';
-import type { HostFacts } from '../doctor/facts.ts';
+import type { HostFacts } from '../model/facts.ts';
 
 const patienceMs = 3_000;
 const namedVolumes = 5;

@@ -3,7 +3,7 @@ import { isIPv4 } from 'node:net';
 import type { NetworkNamespace, NftObject } from '@skein/netlink';
 import type { BalancerReport } from '../../net/balancer/types.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
-import type { HostFacts, PortFacts } from '../doctor/facts.ts';
+import type { HostFacts, PortFacts } from '../model/facts.ts';
 import { divertedBy, droppedBy, foreignTables } from './firewall.ts';
 import { waysOut } from './host.ts';
 

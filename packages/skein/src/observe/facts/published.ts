@@ -1,7 +1,7 @@
 /** Probes the published ports of another node, as a client outside would reach them. */
 import { isIPv4 } from 'node:net';
 import { hasCode, type NetworkNamespace } from '@skein/netlink';
-import type { HostFacts } from '../doctor/facts.ts';
+import type { HostFacts } from '../model/facts.ts';
 import { probe } from './probes.ts';
 
 /** Ports of each service, so that a large range does not crowd out other services. */

@@ -5,7 +5,7 @@ import { parseAddress } from '@skein/gossip';
 import { roundTripOf } from '@skein/netlink';
 import type { ClusterView } from '../../net/cluster/index.ts';
 import type { SwarmStatus } from '../../swarm/node/types.ts';
-import type { HostFacts, ReachFacts } from '../doctor/facts.ts';
+import type { HostFacts, ReachFacts } from '../model/facts.ts';
 
 const timeoutMs = 1_200;
 /** Any packet may get lost. So further attempts begin at this pace, until one has its result. */

@@ -6,7 +6,7 @@ import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import type { LocalNetwork } from '../../net/overlay/types.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
-import type { NetworkFacts, NetworkRecord } from '../doctor/facts.ts';
+import type { NetworkFacts, NetworkRecord } from '../model/facts.ts';
 
 const hashLength = 16;
 

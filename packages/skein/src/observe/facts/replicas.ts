@@ -9,7 +9,7 @@ import {
   UpdateStatus_UpdateState,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { hasFinished, isReady } from '../../swarm/manager/index.ts';
-import type { ReplicaFacts } from '../doctor/facts.ts';
+import type { ReplicaFacts } from '../model/facts.ts';
 import { killedStopOf } from './stops.ts';
 
 /** Time to pull an image and to pass the first health check, after the start period of that check. */

@@ -4,7 +4,7 @@ import { ScheduleStatus_Run, type Service } from '../../base/swarmkit/gen/object
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { scheduleProblems, scheduleToleranceMs } from '../../swarm/spec/index.ts';
 import type { ReadTransaction } from '../../swarm/store/index.ts';
-import type { ScheduleFacts } from '../doctor/facts.ts';
+import type { ScheduleFacts } from '../model/facts.ts';
 
 const msOf = (time: Timestamp | undefined): number => (time === undefined ? 0 : timestampMs(time));
 const textOf = (time: Timestamp | undefined): string => new Date(msOf(time)).toISOString().replace(/\.\d+/, '');

@@ -2,7 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { ifCode } from '../../base/errors.ts';
 import type { ContainerInspect, ContainerRuntime } from '../../runtime/container/index.ts';
-import type { SettingsFacts } from '../doctor/connection-facts.ts';
+import type { SettingsFacts } from '../model/connection-facts.ts';
 import { serviceOf } from './strain.ts';
 
 export async function settingsOf(runtime: Pick<ContainerRuntime, 'list'>): Promise<SettingsFacts> {

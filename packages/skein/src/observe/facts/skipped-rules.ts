@@ -1,6 +1,6 @@
 /** Finds firewall rules that packets skip: those for the tunnels' port, and those in a DOCKER-USER that nothing calls. */
 import { baseChains, type Chain, type Firewall, matches, type Rule } from '../../net/user-rules/index.ts';
-import type { SkippedRules } from '../doctor/facts.ts';
+import type { SkippedRules } from '../model/facts.ts';
 
 const tunnelHooks = ['ingress', 'prerouting', 'input', 'output', 'postrouting'];
 /** Facts travel between nodes, so their size is limited. */

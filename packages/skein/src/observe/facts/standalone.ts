@@ -2,7 +2,7 @@
 import { evidenceText } from '../../base/containers/evidence.ts';
 import { loadExisting } from '../../base/index.ts';
 import type { ContainerInspect, ContainerRuntime } from '../../runtime/container/index.ts';
-import type { HostFacts } from '../doctor/facts.ts';
+import type { HostFacts } from '../model/facts.ts';
 import { goesOn } from './replicas.ts';
 import { ageOf, isSkipped, serviceOf } from './strain.ts';
 

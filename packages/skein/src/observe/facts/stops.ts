@@ -6,7 +6,7 @@ import { processFile } from '../../base/host/processes.ts';
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
-import type { KilledStopFacts } from '../doctor/task-facts.ts';
+import type { KilledStopFacts } from '../model/task-facts.ts';
 
 const killedExitCode = 137;
 const defaultGraceSeconds = 10;

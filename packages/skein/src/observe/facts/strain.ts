@@ -6,7 +6,7 @@ import { programOf } from '../../base/host/processes.ts';
 import { everyTick, ifCode, ignoring, printable } from '../../base/index.ts';
 import type { CgroupCounters, ContainerInspect, ContainerRuntime, HostConfig } from '../../runtime/container/index.ts';
 import { skippedChecks } from '../../swarm/spec/index.ts';
-import type { StrainFacts } from '../doctor/task-facts.ts';
+import type { StrainFacts } from '../model/task-facts.ts';
 import { exhaustedProcess, zombiesBelow } from './applications.ts';
 import { MountProbe } from './mounts.ts';
 import { goesOn } from './replicas.ts';

@@ -8,7 +8,7 @@ import { peerTable } from '../../net/overlay/index.ts';
 import { TestUnderlay, testContainer, testNetwork } from '../../net/overlay/testing.ts';
 import type { OverlayContainer, OverlayDriver } from '../../net/overlay/types.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
-import type { TunnelFacts } from '../doctor/facts.ts';
+import type { TunnelFacts } from '../model/facts.ts';
 import { probeTunnels } from './tunnels.ts';
 
 const underlay = new TestUnderlay('tunnel-facts');

@@ -14,8 +14,8 @@ import { loadBalancerNamespaceName, plainAddress, routeTowards } from '../../net
 import { decodePeer, peerTable, usesEsp } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver, OverlayNetwork } from '../../net/overlay/types.ts';
 import { type ContainerReport, ingressSandboxId } from '../../net/sandbox/index.ts';
-import type { NodeFacts, TunnelFacts } from '../doctor/facts.ts';
-import { losesSome } from '../doctor/loss.ts';
+import { losesSome } from '../causes/loss.ts';
+import type { NodeFacts, TunnelFacts } from '../model/facts.ts';
 import { ping } from './ping.ts';
 import { countLost, learnedSize, probe } from './probes.ts';
 

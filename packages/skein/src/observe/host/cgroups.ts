@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ignoring } from '../../base/index.ts';
 import { bytesSize } from '../../base/text/size.ts';
+import type { HostProblem } from '../model/host.ts';
 import { limitProblem, memoryProblems } from './kernel.ts';
-import type { HostProblem } from './types.ts';
 
 type Controller = 'pids' | 'memory';
 

@@ -5,8 +5,8 @@ import { partOf } from '../../base/testing.ts';
 import { managerRole, workerRole } from '../../swarm/identity/index.ts';
 import { startSwarm, type TestNode } from '../../swarm/rpc/testing.ts';
 import type { NodeQueries, QueriedNode } from '../../swarm/rpc/types.ts';
+import type { HostUsage } from '../model/host.ts';
 import { askedAtOnce, ClusterUsage } from './cluster-usage.ts';
-import type { HostUsage } from './types.ts';
 
 const disk = { path: '/data', size: 40e9, free: 4e9, inodes: 0, freeInodes: 0 };
 const usage: HostUsage = {

@@ -2,8 +2,8 @@
 import { lackOf } from '../../base/host/disk-space.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
 import type { NodeQueries, QueriedNode } from '../../swarm/rpc/types.ts';
+import type { DiskUsage, HostUsage } from '../model/host.ts';
 import type { NodeUsage, RatedDisk, TaskUsage, UsageReport } from './report.ts';
-import type { DiskUsage, HostUsage } from './types.ts';
 
 const question = 'usage';
 /** Nodes that are asked at the same time. */

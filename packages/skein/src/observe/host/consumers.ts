@@ -3,7 +3,7 @@ import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { allProcesses, parentOf, processFile, programOf, statOf } from '../../base/host/processes.ts';
 import { bytesSize } from '../../base/text/size.ts';
 import type { RunningContainer } from '../../runtime/container/index.ts';
-import type { HostProblem } from './types.ts';
+import type { HostProblem } from '../model/host.ts';
 
 type Resource = Exclude<HostProblem['resource'], 'data root' | undefined>;
 

@@ -7,8 +7,8 @@ import { lackOf } from '../../base/host/disk-space.ts';
 import { errorText, ifCode, loadExisting, unlessAborted, withTimeout } from '../../base/index.ts';
 import { isOwnName, layoutOf } from '../../base/state/index.ts';
 import { type ContainerRuntime, storageOf } from '../../runtime/container/index.ts';
-import type { DiskConsumer, DiskContents } from './disk-contents.ts';
-import type { DiskUsage } from './types.ts';
+import type { DiskConsumer, DiskContents } from '../model/disk-contents.ts';
+import type { DiskUsage } from '../model/host.ts';
 
 type Measurement = Pick<DiskContents, 'consumers' | 'problem'>;
 

@@ -4,8 +4,8 @@ import { access, open, stat } from 'node:fs/promises';
 import { diskSpace, lackOf } from '../../base/host/disk-space.ts';
 import { type Clock, errorText } from '../../base/index.ts';
 import { humanSize } from '../../base/text/size.ts';
+import type { DiskUsage, HostProblem } from '../model/host.ts';
 import { Probe } from './probe.ts';
-import type { DiskUsage, HostProblem } from './types.ts';
 
 /** O_TMPFILE (open(2)): a file without a name, so that a crash leaves nothing behind. */
 const nameless = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;

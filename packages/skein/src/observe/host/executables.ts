@@ -6,8 +6,8 @@ import { findProgram } from '../../base/host/find-program.ts';
 import { statOf } from '../../base/host/processes.ts';
 import { type Clock, errorText } from '../../base/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/index.ts';
+import type { HostProblem } from '../model/host.ts';
 import { Probe } from './probe.ts';
-import type { HostProblem } from './types.ts';
 
 /** By name: Debian's package, and what needs the program if tasks do not. */
 const ownPrograms: Readonly<Record<string, readonly [string, string?]>> = {

@@ -5,11 +5,11 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { lackOf } from '../../base/host/disk-space.ts';
 import { TestClock } from '../../base/time/testing-clock.ts';
+import type { HostProblem } from '../model/host.ts';
 import { CgroupLimits } from './cgroups.ts';
 import { memoryProblems, processorProblems } from './kernel.ts';
 import { LinkWatch } from './link.ts';
 import { Probe } from './probe.ts';
-import type { HostProblem } from './types.ts';
 
 const levelsOf = (problems: readonly HostProblem[]): string[] =>
   problems.map(({ level, subject }) => `${level}: ${subject}`);

@@ -1,11 +1,13 @@
 /** What the kernel has only so much of. The tables of the network are in `facts/host.ts`. */
+
 import { closeSync, readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
+import type { NetworkNamespace } from '@skein/netlink';
 import { descriptorLimit, openDescriptors } from '../../base/host/descriptor-limit.ts';
 import { ignoring } from '../../base/index.ts';
 import { bytesSize } from '../../base/text/size.ts';
 import { watchDirectory } from '../../runtime/container/index.ts';
-import type { HostProblem, HostUsage } from './types.ts';
+import type { HostProblem, HostUsage } from '../model/host.ts';
 
 const warningShare = 0.8;
 /** The start of a container needs fewer threads and files than this. */
@@ -149,4 +151,11 @@ export function processorProblems({ count, busy }: HostUsage['cpu'], waitingOf =
       resource: 'processors',
     },
   ];
+}
+
+/** @returns how many packets rp_filter has dropped, as `nstat -a TcpExtIPReversePathFilter` shows. */
+export function reversePathDrops(host: NetworkNamespace): number {
+  const text = host.run(() => readFileSync('/proc/thread-self/net/netstat', 'utf8'));
+  const [names = [], values = []] = text.split('\n').map((line) => line.split(' '));
+  return Number(values[names.indexOf('IPReversePathFilter')] ?? 0);
 }

@@ -1,8 +1,8 @@
 /** Whether the link that has the node's address is sound. */
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import type { Clock } from '../../base/index.ts';
+import type { HostProblem } from '../model/host.ts';
 import { History } from './history.ts';
-import type { HostProblem } from './types.ts';
 
 const windowMs = 30_000;
 /** One loss of the carrier may be maintenance. */

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, ignoring } from '../../base/index.ts';
+import type { HostUsage } from '../model/host.ts';
 import { History } from './history.ts';
-import type { HostUsage } from './types.ts';
 
 const windowMs = 10_000;
 /** USER_HZ, the unit of /proc/stat on every architecture that Skein runs on. */

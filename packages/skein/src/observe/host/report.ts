@@ -1,6 +1,6 @@
 /** The answer of `GET /skein/usage`. Types only, because the dashboard imports them. */
 import type { DiskLevel } from '../../base/host/disk-space.ts';
-import type { DiskUsage, HostUsage } from './types.ts';
+import type { DiskUsage, HostUsage } from '../model/host.ts';
 
 export type UsageReport = {
   /** All nodes of the swarm on a manager, otherwise this host. For a service, only the nodes with its tasks. */

@@ -2,6 +2,7 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import { type Clock, errorText, everyTick, type Logger, systemClock } from '../../base/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/index.ts';
+import type { HostCondition, HostProblem, HostUsage } from '../model/host.ts';
 import { CgroupLimits } from './cgroups.ts';
 import { withConsumer } from './consumers.ts';
 import { Disk } from './disk.ts';
@@ -9,7 +10,6 @@ import { Programs } from './executables.ts';
 import { inotifyProblems, limitProblems, memoryOf, memoryProblems, noDescriptor, processorProblems } from './kernel.ts';
 import { countersOf, LinkWatch } from './link.ts';
 import { Processors } from './processors.ts';
-import type { HostCondition, HostProblem, HostUsage } from './types.ts';
 
 /**
  * Twice the usual rate would add over a tenth to an idle worker's CPU time. A host that cannot start tasks looks more often,

@@ -4,7 +4,7 @@ import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
 import type { Control } from '../../swarm/manager/control/types.ts';
-import type { KnownName } from './types.ts';
+import type { KnownName } from '../model/trace.ts';
 
 export interface KnownTask {
   /** `web.1` */

@@ -1,12 +1,12 @@
 /** Finds out why a task does not answer: both hosts watch while the probe is repeated. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../base/index.ts';
+import type { Cause, Evidence, Family, Protocol, Side } from '../model/trace.ts';
 import { type Destination, peersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
 import { observe } from './observe.ts';
 import { anyPort, type Prober, type Question } from './prober.ts';
 import { watchQuestion } from './questions.ts';
-import type { Cause, Evidence, Family, Protocol, Side } from './types.ts';
 import { explain } from './verdict.ts';
 
 /** The other host watches for this long. It needs some of the time to begin. */

@@ -7,7 +7,7 @@ import { decodeRecord, endpointTable } from '../../net/discovery/records.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import { PeerRecordSchema } from '../../net/overlay/gen/overlay_pb.js';
 import { decodePeer } from '../../net/overlay/index.ts';
-import type { Family } from './types.ts';
+import type { Family } from '../model/trace.ts';
 
 /** Reads the records of a network from gossip. */
 export type ReadRecords = (

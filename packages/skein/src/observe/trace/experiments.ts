@@ -3,14 +3,14 @@ import * as z from 'zod';
 import { errorText, SkeinError } from '../../base/index.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { JsonValue } from '../../swarm/rpc/types.ts';
-import type { Ends, Experiment } from '../doctor/connection-facts.ts';
-import { experimentsPerHost, experimentsQuestion } from '../doctor/experiments.ts';
+import type { Ends, Experiment } from '../model/connection-facts.ts';
+import { experimentsPerHost, experimentsQuestion } from '../model/connection-facts.ts';
+import type { TraceRequest } from '../model/trace.ts';
 import type { TracedHost } from './host.ts';
 import { lookUp } from './lookup.ts';
 import { traceAddress } from './outside/index.ts';
 import { parseRequest } from './questions.ts';
 import { traceFrom } from './run.ts';
-import type { TraceRequest } from './types.ts';
 
 const orderShape = z.object({
   name: z.string(),

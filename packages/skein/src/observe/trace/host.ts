@@ -6,7 +6,7 @@ import type { OverlayDriver } from '../../net/overlay/types.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { NodeQueries } from '../../swarm/rpc/types.ts';
 import type { OutsideClients } from '../clients/outside-clients.ts';
-import type { FailedConnections, StalledConnections } from '../doctor/connection-facts.ts';
+import type { FailedConnections, StalledConnections } from '../model/connection-facts.ts';
 import type { ReadRecords } from './directory.ts';
 
 /** The parts of this host that a trace needs. */

@@ -5,9 +5,10 @@
  * For each task that does not, both hosts watch while the probe is repeated, and read the tables on its way. `verdict.ts`
  * draws the conclusion; it is a pure function.
  */
+
+export type { TraceReport } from '../model/trace.ts';
 export { readCatalog } from './catalog.ts';
 export type { ReadRecords } from './directory.ts';
 export { Experimenter } from './experiments.ts';
 export type { TracedNode } from './host.ts';
 export { Tracer } from './tracer.ts';
-export type { TraceReport } from './types.ts';

@@ -1,5 +1,5 @@
 /** Problems of a container's interface. Pure. */
-import type { Side } from './types.ts';
+import type { Side } from '../model/trace.ts';
 import { type Finding, here, restartCommand } from './wording.ts';
 
 /** @returns undefined if the container's interface is as it should be. */

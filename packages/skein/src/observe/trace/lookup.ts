@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { formatAddress, NetworkNamespace, udpClientIn } from '@skein/netlink';
 import { resolverAddress } from '../../net/discovery/index.ts';
 import { headerSize, isResponseTo, recordType, responseCodeOf } from '../../net/discovery/message.ts';
-import type { Family } from './types.ts';
+import type { Family } from '../model/trace.ts';
 
 const domainPort = 53;
 const timeoutMs = 1_000;

@@ -1,6 +1,6 @@
 /** Recognizes probes and their replies in captured frames. Pure. */
 import { type CapturedFrame, decodeFrame, type Layer, markOf, type ProbeMarks, probeOf } from '@skein/netlink';
-import type { Sighting } from './types.ts';
+import type { Sighting } from '../model/trace.ts';
 
 const ethernetHeader = 14;
 

@@ -2,11 +2,11 @@
 import { hasCode, Prefix, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../base/index.ts';
 import { portKey, type Vacancy } from '../../net/balancer/index.ts';
+import type { Cause, Side, TracedTask } from '../model/trace.ts';
 import { askOtherEnd, repeat, type Suspicion, untilConclusive, watchMs } from './diagnose.ts';
 import { type Destination, destinationsOn, peersOn, shortName } from './directory.ts';
 import type { TracedHost, TracedNode } from './host.ts';
 import { type ProbeOrigin, Prober, type Question } from './prober.ts';
-import type { Cause, Side, TracedTask } from './types.ts';
 import { hasNoTask, vacancyCause } from './vacancy.ts';
 import { explain } from './verdict.ts';
 import { here, waitsForPort } from './wording.ts';

@@ -5,6 +5,7 @@ import { plainAddresses } from '../../net/links/index.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { ping } from '../facts/ping.ts';
 import { learnedSize } from '../facts/probes.ts';
+import type { TracedTask, TraceRequest } from '../model/trace.ts';
 import { diagnose, type Failure } from './diagnose.ts';
 import { type Destination, membersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
@@ -12,7 +13,6 @@ import { ruleOnNetwork } from './policy.ts';
 import { Prober, type Question, type Reply } from './prober.ts';
 import { pathTo, readMtu } from './side.ts';
 import { largestSize } from './sizes.ts';
-import type { TracedTask, TraceRequest } from './types.ts';
 import { waitsForPort } from './wording.ts';
 
 /** Probes without an answer are repeated twice, because any packet may get lost. Distant hosts answer the last one, too. */

@@ -1,10 +1,10 @@
 /** Answers what this host sees of a trace: watches for its packets, then reads the tables on their way. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../base/index.ts';
+import type { Side } from '../model/trace.ts';
 import type { TracedHost } from './host.ts';
 import type { WatchRequest } from './questions.ts';
 import { holderOf, networkHere, readSide, wayOf } from './side.ts';
-import type { Side } from './types.ts';
 import { Watch } from './watch.ts';
 
 /**

@@ -9,8 +9,8 @@ import {
   type Member,
   type RuleSet,
 } from '../../base/policy/index.ts';
+import type { Cause, TracedTask, TraceRequest } from '../model/trace.ts';
 import { anyPort } from './prober.ts';
-import type { Cause, TracedTask, TraceRequest } from './types.ts';
 import { here } from './wording.ts';
 
 type Traced = Pick<TraceRequest, 'port' | 'protocol'>;

@@ -1,6 +1,7 @@
 /** Why a packet that has reached the container is not answered as it should be. Pure. */
+
+import type { Evidence, Hop, JsonListener, Side } from '../model/trace.ts';
 import { wrongInterface } from './interface-cause.ts';
-import type { Evidence, Hop, JsonListener, Side } from './types.ts';
 import { type Finding, here, ok, timeLeft } from './wording.ts';
 
 /** @returns undefined if the container answers. */

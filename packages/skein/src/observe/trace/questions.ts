@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { familyOf, normalizeAddress } from '@skein/netlink';
 import * as z from 'zod';
 import { invalid } from '../../base/index.ts';
-import type { TraceRequest } from './types.ts';
+import type { TraceRequest } from '../model/trace.ts';
 
 /** Runs a trace on the node that has the source. */
 export const traceQuestion = 'trace';

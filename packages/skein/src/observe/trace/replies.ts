@@ -1,11 +1,11 @@
 /** Follows the replies to clients outside of the cluster. Probes of other nodes cannot, because they have other addresses. */
 import { errorText } from '../../base/index.ts';
 import type { JsonValue } from '../../swarm/rpc/types.ts';
-import type { ReplyWay } from '../doctor/client-facts.ts';
-import { explainReply, stepText } from '../doctor/reply-causes.ts';
+import { explainReply, stepText } from '../causes/replies.ts';
+import type { ReplyWay } from '../model/client-facts.ts';
+import type { Cause, Hop, TracedTask } from '../model/trace.ts';
 import type { TracedHost, TracedNode } from './host.ts';
 import { type ReplyRequest, replyQuestion } from './questions.ts';
-import type { Cause, Hop, TracedTask } from './types.ts';
 import { here, ok } from './wording.ts';
 
 /** The node may capture for 2 s. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { similarNames } from '../../base/text/similar-names.ts';
+import type { KnownName } from '../model/trace.ts';
 import type { Destination } from './directory.ts';
 import { parseRequest, requestShape } from './questions.ts';
 import { directTarget, type NameContext, resolve, virtualTarget } from './resolve.ts';
-import type { KnownName } from './types.ts';
 
 const task = (slot: number, changes: Partial<Destination> = {}): Destination => ({
   name: `web.${slot}.0123456789012345678901234`,

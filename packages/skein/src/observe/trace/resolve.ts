@@ -4,9 +4,9 @@ import { isIP } from 'node:net';
 import { proxyName } from '../../base/labels/index.ts';
 import { similarNames } from '../../base/text/similar-names.ts';
 import type { Vacancy } from '../../net/balancer/index.ts';
+import type { Cause, Family, KnownName } from '../model/trace.ts';
 import { type Destination, shortName } from './directory.ts';
 import type { NameAnswer } from './lookup.ts';
-import type { Cause, Family, KnownName } from './types.ts';
 import { here } from './wording.ts';
 
 export interface Resolution {

@@ -7,10 +7,10 @@ import { fastPathPeer, openPortMaps } from '../../net/overlay/fast-path/index.ts
 import { usesEsp } from '../../net/overlay/index.ts';
 import { subnetOf } from '../../net/overlay/subnets.ts';
 import type { LocalNetwork, OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
+import type { Protocol, Side } from '../model/trace.ts';
 import { peersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
 import { serves } from './program-cause.ts';
-import type { Protocol, Side } from './types.ts';
 
 /** Its routing table (net/balancer/clients/return-path.ts). */
 const returnTable = 0x534b;

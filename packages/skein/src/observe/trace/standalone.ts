@@ -1,11 +1,11 @@
 /** Traces from a container of this host that is on no overlay network. All its targets are outside. */
 import { isIP } from 'node:net';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
+import type { TraceReport, TraceRequest } from '../model/trace.ts';
 import { shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
 import { lookUp } from './lookup.ts';
 import { traceAddresses } from './outside/index.ts';
-import type { TraceReport, TraceRequest } from './types.ts';
 import { here } from './wording.ts';
 
 export async function traceStandalone(

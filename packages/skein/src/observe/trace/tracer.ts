@@ -6,6 +6,7 @@ import { similarNames } from '../../base/text/similar-names.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { Caller, JsonValue } from '../../swarm/rpc/types.ts';
+import type { KnownName, TracedTask, TraceReport, TraceRequest } from '../model/trace.ts';
 import type { Catalog, KnownTask } from './catalog.ts';
 import { shortName } from './directory.ts';
 import type { TracedHost, TracedNode } from './host.ts';
@@ -25,7 +26,6 @@ import {
 import { askReplies, repliesOn, tracedReply, withRealClients } from './replies.ts';
 import { traceFrom } from './run.ts';
 import { traceStandalone } from './standalone.ts';
-import type { KnownName, TracedTask, TraceReport, TraceRequest } from './types.ts';
 
 /** The sandbox of the routing mesh's entrance is not a container. */
 const entrance = 'ingress-sbox';

@@ -1,7 +1,7 @@
 /** Why a virtual IP or a published port leads to no task. Pure. */
 import type { Vacancy } from '../../net/balancer/index.ts';
+import type { Cause, Protocol } from '../model/trace.ts';
 import { type Destination, shortName } from './directory.ts';
-import type { Cause, Protocol } from './types.ts';
 import { here, timeLeft } from './wording.ts';
 
 const maximumNames = 4;

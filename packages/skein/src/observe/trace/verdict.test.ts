@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Drop, Evidence, Hop, Side, Sighting } from './types.ts';
+import type { Drop, Evidence, Hop, Side, Sighting } from '../model/trace.ts';
 import { explain } from './verdict.ts';
 
 type Point = readonly [link: Sighting['link'], direction: Sighting['direction'], way: Sighting['way']];

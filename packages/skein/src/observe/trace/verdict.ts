@@ -2,12 +2,12 @@
  * Finds the hop at which a packet is lost, from what both hosts saw and what their tables contain. Pure. The captured
  * packets decide how far a packet came. The tables only explain why it came no further.
  */
-import { tunnelOverhead, wireguardOverhead } from '../doctor/overhead.ts';
-import { causesOfLostTcp, causesOfSilence, type TunnelEnd } from '../doctor/tunnel-causes.ts';
-import type { Possibility } from '../doctor/types.ts';
+import { tunnelOverhead, wireguardOverhead } from '../causes/overhead.ts';
+import { causesOfLostTcp, causesOfSilence, type TunnelEnd } from '../causes/tunnel.ts';
+import type { Possibility } from '../model/findings.ts';
+import type { Cause, Drop, Evidence, Hop, Side, Sighting } from '../model/trace.ts';
 import { wrongInterface } from './interface-cause.ts';
 import { causeAtProgram } from './program-cause.ts';
-import type { Cause, Drop, Evidence, Hop, Side, Sighting } from './types.ts';
 import { type Finding, here, nameOfDrop, ok, restartCommand } from './wording.ts';
 
 const defaultPort = 4789;

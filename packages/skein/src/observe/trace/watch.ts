@@ -12,9 +12,9 @@ import {
   type ProbeMarks,
 } from '@skein/netlink';
 import { errorText, ignoring, type Logger } from '../../base/index.ts';
+import type { Drop, Sighting } from '../model/trace.ts';
 import { DropWatch } from './drops.ts';
 import { markedFrame } from './marked-frames.ts';
-import type { Drop, Sighting } from './types.ts';
 
 const snapLength = 192;
 /** Before all other rules (enum nf_ip_hook_priorities ends at -450, NF_IP_PRI_RAW_BEFORE_DEFRAG). */

@@ -1,6 +1,6 @@
 /** Short constructors for hops. */
-import type { Possibility } from '../doctor/types.ts';
-import type { Drop, Hop } from './types.ts';
+import type { Possibility } from '../model/findings.ts';
+import type { Drop, Hop } from '../model/trace.ts';
 
 /** The hop at which a packet is lost, and the reason. */
 export interface Finding {

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, SkeinError } from '../../base/index.ts';
 import type { JsonValue, NodeQueries, QueriedNode } from '../../swarm/rpc/types.ts';
-import type { TrafficFacts } from '../doctor/facts.ts';
+import type { TrafficFacts } from '../model/facts.ts';
 import type { Party } from './endpoints.ts';
 import { flowsOf } from './flows.ts';
 import { type Window as Counted, type CountedWay, steadyTime } from './history.ts';

@@ -1,5 +1,5 @@
 /** Picks from the counters what the doctor judges. Pure. */
-import type { TrafficFacts } from '../doctor/facts.ts';
+import type { TrafficFacts } from '../model/facts.ts';
 import type { Party } from './endpoints.ts';
 import { flowsBy } from './flows.ts';
 import type { CountedWay } from './history.ts';

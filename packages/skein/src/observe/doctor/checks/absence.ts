@@ -1,7 +1,6 @@
 /** What the facts prove about a node that does not take part. A port is only to blame with evidence that it is blocked. */
-import type { HostFacts, SilentNode } from '../facts.ts';
-import type { Explanation } from '../kind.ts';
-import type { Possibility } from '../types.ts';
+import type { HostFacts, SilentNode } from '../../model/facts.ts';
+import type { Explanation, Possibility } from '../../model/findings.ts';
 import type { View } from '../view.ts';
 import { etcdFault } from './etcd.ts';
 

@@ -1,9 +1,9 @@
 /** Addresses that are used twice, networks that are full, and subnets that hosts route elsewhere. */
 
 import { overlapsText } from '../../../base/network/subnet.ts';
-import type { ClusterFacts, HostFacts } from '../facts.ts';
+import type { ClusterFacts, HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const freeShare = 0.1;

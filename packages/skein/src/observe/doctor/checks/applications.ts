@@ -1,9 +1,10 @@
 /** Programs that count as running, but do not work. */
 import { memoryLimitIn, withEvidence } from '../../../base/containers/evidence.ts';
-import type { ContainerFacts, HostFacts } from '../facts.ts';
+import { renewCommand } from '../../causes/remedies.ts';
+import type { ContainerFacts, HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
-import { aboutContainer, renewCommand, shortName, type View } from '../view.ts';
+import { aboutContainer, shortName, type View } from '../view.ts';
 import { memoryRemedy } from './task-advice.ts';
 
 type Failing = NonNullable<HostFacts['failing']>[number];

@@ -1,7 +1,7 @@
 /** Where connections to virtual IPs lead. */
-import type { ContainerFacts } from '../facts.ts';
+import type { ContainerFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { aboutContainer, shortName, type View } from '../view.ts';
 import { repairCheck } from './repairs.ts';
 

@@ -1,7 +1,7 @@
 /** Kernels that refuse BPF programs. The node works without them, so this is a note. */
 import type { BpfRefusal } from '../../../base/index.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const refused = findingKind(

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import type { FailingClient } from '../../model/client-facts.ts';
+import type { Snapshot } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { withSymptoms } from '../causes.ts';
-import type { FailingClient } from '../client-facts.ts';
-import type { Snapshot } from '../facts.ts';
-import type { Finding } from '../types.ts';
 import { View } from '../view.ts';
 import { checkClients } from './clients.ts';
 

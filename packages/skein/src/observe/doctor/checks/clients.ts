@@ -1,8 +1,9 @@
 /** Clients of published ports whose replies go astray. One finding stands for all nodes and services with the same route. */
-import type { FailingClient, ReplyStep } from '../client-facts.ts';
+
+import { explainReply, placeText, stepText } from '../../causes/replies.ts';
+import type { FailingClient, ReplyStep } from '../../model/client-facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind, type Texts } from '../kind.ts';
-import { explainReply, placeText, stepText } from '../reply-causes.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 type Failure = FailingClient & { readonly hostname: string; readonly last: ReplyStep };

@@ -1,8 +1,9 @@
 /** What each host knows about its own resources and programs. */
-import type { HostProblem } from '../../host/types.ts';
-import type { HostFacts } from '../facts.ts';
+
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
+import type { HostProblem } from '../../model/host.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 import { lowSpace, symptomsOfUnfit, unfitText } from './disk-space.ts';
 

@@ -1,7 +1,7 @@
 /** Containers that run with less confinement than their settings ask for. */
-import type { HostFacts } from '../facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { aboutContainer, type View } from '../view.ts';
 
 /** A container that lacks only these is still confined. */

@@ -1,14 +1,17 @@
 /** Connections that fail before a packet leaves, and those to addresses beyond the overlay networks. */
-import type { ConnectionFacts, FailedConnections } from '../connection-facts.ts';
+
+import { failuresOf, isFailing, lastsMs } from '../../causes/failing.ts';
+import { portShortageOf } from '../../causes/local-ports.ts';
+import { renewCommand } from '../../causes/remedies.ts';
+import { justEnded, unsteadyCauses } from '../../causes/unsteady.ts';
+import type { ConnectionFacts, FailedConnections } from '../../model/connection-facts.ts';
+import type { ContainerFacts, HostFacts } from '../../model/facts.ts';
+import type { Explanation, Finding, Possibility } from '../../model/findings.ts';
 import { experimentOn, explanationOf } from '../experiments.ts';
-import type { ContainerFacts, HostFacts } from '../facts.ts';
-import { clientOf, commonNetworks, failuresOf, isFailing, lastsMs, ownerOf, partsOf, serverFor } from '../failures.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding, Possibility } from '../types.ts';
-import { justEnded, unsteadyCauses } from '../unsteady-causes.ts';
-import { renewCommand, shortName, type View } from '../view.ts';
+import { clientOf, commonNetworks, ownerOf, partsOf, serverFor } from '../failures.ts';
+import { findingKind } from '../kind.ts';
+import { shortName, type View } from '../view.ts';
 import { althoughListening, closedPort } from './listening.ts';
-import { portShortageOf } from './local-ports.ts';
 import { checkLoopback } from './loopback.ts';
 import { checkStalled } from './stalled.ts';
 

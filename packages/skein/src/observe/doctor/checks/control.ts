@@ -1,8 +1,8 @@
 /** Whether nodes reach each other on the ports of the swarm. */
 import { overlapsText } from '../../../base/network/subnet.ts';
-import type { HostFacts, NodeFacts, ReachFacts, SilentNode } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { HostFacts, NodeFacts, ReachFacts, SilentNode } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import { between, type View } from '../view.ts';
 import { explainSilence, gossipObstacles, hasLostAddress, wrongAdvertised } from './absence.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { DiskConsumer } from '../../host/disk-contents.ts';
+import type { DiskConsumer } from '../../model/disk-contents.ts';
 import { lowSpace } from './disk-space.ts';
 
 function finding(free: number, ...consumers: DiskConsumer[]): string {

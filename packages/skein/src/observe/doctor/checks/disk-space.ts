@@ -2,11 +2,11 @@
 import { lackOf, shortfallOf } from '../../../base/host/disk-space.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import { humanSize } from '../../../base/text/size.ts';
-import type { DiskConsumer, DiskContents } from '../../host/disk-contents.ts';
-import type { DiskUsage } from '../../host/types.ts';
-import type { HostFacts } from '../facts.ts';
+import type { DiskConsumer, DiskContents } from '../../model/disk-contents.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
+import type { DiskUsage } from '../../model/host.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 
 /** What can go without harm to an application, the gentlest first. */
 const dispensable: readonly DiskConsumer['kind'][] = ['build cache', 'unused images', 'log'];

@@ -1,8 +1,8 @@
 /** The DNS servers that answer the containers' queries for outside names. */
-import type { DnsServerFacts } from '../connection-facts.ts';
-import type { HostFacts } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { DnsServerFacts } from '../../model/connection-facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import type { View } from '../view.ts';
 
 /** Shares, the number below which a share says little, and the time without trouble that ends a finding. */

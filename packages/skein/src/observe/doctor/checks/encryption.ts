@@ -1,8 +1,8 @@
 /** Encrypted networks: packets between the hosts that are lost, or not encrypted. */
 import { isPublic } from '../../../base/network/private.ts';
-import type { ClusterFacts } from '../facts.ts';
+import type { ClusterFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';
 import { type Pair, pairs } from './tunnel.ts';
 

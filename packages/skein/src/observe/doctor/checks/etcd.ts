@@ -1,8 +1,8 @@
 /** Whether each manager's etcd runs, and has room for changes. */
 import { bytesSize } from '../../../base/text/size.ts';
-import type { HostFacts } from '../facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 /** The managers shrink etcd from 80 % of its quota. What remains after that is data. */

@@ -1,13 +1,14 @@
 /** Explains why the connections of a flow fail: by the server's tasks and sockets if they show it, and else by an experiment. */
 import { isIP } from 'node:net';
-import type { FailedConnections } from '../connection-facts.ts';
+import { renewCommand } from '../../causes/remedies.ts';
+import { justEnded } from '../../causes/unsteady.ts';
+import type { FailedConnections } from '../../model/connection-facts.ts';
+import type { TrafficFacts } from '../../model/facts.ts';
+import type { Explanation, Possibility } from '../../model/findings.ts';
 import { experimentOn, explanationOf } from '../experiments.ts';
-import type { TrafficFacts } from '../facts.ts';
 import { commonNetworks, containersOf, failedBetween, isIngress, type Located, ownerOf, partsOf } from '../failures.ts';
-import type { Explanation, Texts } from '../kind.ts';
-import type { Possibility } from '../types.ts';
-import { justEnded } from '../unsteady-causes.ts';
-import { renewCommand, shortName, type View } from '../view.ts';
+import type { Texts } from '../kind.ts';
+import { shortName, type View } from '../view.ts';
 import { type Approach, althoughListening, closedPort } from './listening.ts';
 import { refusesWithoutTask } from './waits.ts';
 

@@ -1,7 +1,7 @@
 /** The things that a host leaves out because of the user's firewall rules. */
-import type { ClosedPortFacts } from '../facts.ts';
+import type { ClosedPortFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 export const checkFollowedRules = ({ hosts }: View): Finding[] =>

@@ -1,7 +1,7 @@
 /** The host itself: limited tables, clock, certificate. */
-import type { HostFacts } from '../facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const fullShare = 0.8;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { HttpsCertificate } from '../../../base/engine-api/index.ts';
+import type { PublicNameFacts, Snapshot } from '../../model/facts.ts';
 import { reportOn } from '../diagnose.ts';
-import type { PublicNameFacts, Snapshot } from '../facts.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('../fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
 const valid: HttpsCertificate = {

@@ -2,9 +2,9 @@
 import type { HttpsNode, HttpsRoute } from '../../../base/engine-api/index.ts';
 import { certificateRemedy, notListening, proxyFailures, urlOf } from '../../../base/engine-client/https-progress.ts';
 import { proxyName, skeinLabels } from '../../../base/labels/index.ts';
-import type { PublicNameFacts } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { PublicNameFacts } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import { plural, type View } from '../view.ts';
 
 type Visit = PublicNameFacts['addresses'][number];

@@ -1,6 +1,7 @@
 /** Things in the kernel that belong to nobody. */
+
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const leftover = findingKind(

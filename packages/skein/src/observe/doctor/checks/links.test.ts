@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import type { Snapshot } from '../facts.ts';
-import type { LinkFacts } from '../link-facts.ts';
+import type { Snapshot } from '../../model/facts.ts';
+import type { LinkFacts } from '../../model/link-facts.ts';
 import { View } from '../view.ts';
 import { checkLinks } from './links.ts';
 

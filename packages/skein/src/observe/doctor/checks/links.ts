@@ -1,9 +1,11 @@
 /** Skein's links that other programs change: single repairs, repeated ones, and those that fail. */
-import type { ContainerFacts, HostFacts } from '../facts.ts';
+
+import { renewCommand } from '../../causes/remedies.ts';
+import type { ContainerFacts, HostFacts } from '../../model/facts.ts';
+import type { Finding, Possibility } from '../../model/findings.ts';
+import type { LinkFacts, LinkIncidentFacts } from '../../model/link-facts.ts';
 import { findingKind } from '../kind.ts';
-import type { LinkFacts, LinkIncidentFacts } from '../link-facts.ts';
-import type { Finding, Possibility } from '../types.ts';
-import { plural, renewCommand, shortName, type View } from '../view.ts';
+import { plural, shortName, type View } from '../view.ts';
 import { hourMs, recent, tolerableRepairs } from './rows.ts';
 
 type Fault = LinkFacts['faults'][number];

@@ -1,9 +1,12 @@
 /** Programs behind published ports. */
-import type { ContainerFacts, PublicationFacts } from '../facts.ts';
+
+import { renewCommand } from '../../causes/remedies.ts';
+import { isLoopback } from '../../model/connection-facts.ts';
+import type { ContainerFacts, PublicationFacts } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
 import { clientOf, isIngress } from '../failures.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
-import { isLoopback, renewCommand, shortName, type View } from '../view.ts';
+import { findingKind } from '../kind.ts';
+import { shortName, type View } from '../view.ts';
 import { mismatchOf } from './listening.ts';
 
 /** Most programs open their port within the first time. Some, such as GitLab, need almost the second one. */

@@ -1,7 +1,9 @@
 /** What the listening sockets of a server say about connections that fail. */
-import type { ContainerFacts, PublicationFacts } from '../facts.ts';
+
+import { isLoopback } from '../../model/connection-facts.ts';
+import type { ContainerFacts, PublicationFacts } from '../../model/facts.ts';
 import { clientOf } from '../failures.ts';
-import { isLoopback, shortName } from '../view.ts';
+import { shortName } from '../view.ts';
 
 /** How the clients arrive. */
 export interface Approach {

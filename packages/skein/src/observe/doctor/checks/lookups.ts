@@ -2,10 +2,10 @@
 import { proxyName } from '../../../base/labels/index.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import { similarNames } from '../../../base/text/similar-names.ts';
-import type { ClusterFacts, ContainerFacts, Snapshot } from '../facts.ts';
+import type { ClusterFacts, ContainerFacts, Snapshot } from '../../model/facts.ts';
+import type { Explanation, Finding, Possibility } from '../../model/findings.ts';
 import { clientOf } from '../failures.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding, Possibility } from '../types.ts';
+import { findingKind } from '../kind.ts';
 import { shortName, type View } from '../view.ts';
 import { update } from './task-advice.ts';
 

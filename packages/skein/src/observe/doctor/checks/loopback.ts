@@ -1,9 +1,11 @@
 /** Programs that look for another container, or for their host, at `localhost`. */
-import type { ConnectionFacts } from '../connection-facts.ts';
-import type { HostFacts } from '../facts.ts';
-import { clientOf, isFailing, lastsMs, serverFor } from '../failures.ts';
+
+import { isFailing, lastsMs } from '../../causes/failing.ts';
+import type { ConnectionFacts } from '../../model/connection-facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding, Possibility } from '../../model/findings.ts';
+import { clientOf, serverFor } from '../failures.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding, Possibility } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 
 /** A health check or a start script may wait for the container's own program for this long. */

@@ -1,7 +1,7 @@
 /** Whether all nodes see the same cluster, and keep seeing it. */
-import type { HostFacts, NodeFacts } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { HostFacts, NodeFacts } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import { plural, type View } from '../view.ts';
 import { gossipObstacles } from './absence.ts';
 import { blockedPort, explainAttempt } from './control.ts';

@@ -2,10 +2,10 @@
 import { printable } from '../../../base/text/printable.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import { bytesSize } from '../../../base/text/size.ts';
+import { renewCommand } from '../../causes/remedies.ts';
+import type { Finding } from '../../model/findings.ts';
+import type { MountFacts, MountFault } from '../../model/task-facts.ts';
 import { findingKind } from '../kind.ts';
-import type { MountFacts, MountFault } from '../task-facts.ts';
-import type { Finding } from '../types.ts';
-import { renewCommand } from '../view.ts';
 import { mebibytes, type Owner, recreate, sufferer } from './task-advice.ts';
 
 const unwritable = (owner: Owner, { target }: MountFacts) =>

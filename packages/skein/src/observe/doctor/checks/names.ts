@@ -1,8 +1,8 @@
 /** Names that containers look up. */
 import { proxyName } from '../../../base/labels/index.ts';
-import type { ClusterFacts, ContainerFacts } from '../facts.ts';
+import type { ClusterFacts, ContainerFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 import { checkDnsServers } from './dns-servers.ts';
 import { repairCheck } from './repairs.ts';

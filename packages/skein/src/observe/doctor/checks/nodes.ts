@@ -1,9 +1,9 @@
 /** Whether all nodes take part in the swarm. */
 import { cloneFile } from '../../../base/swarmkit/clone.ts';
 import { oldestRelease } from '../../../base/swarmkit/features.ts';
-import type { ClusterFacts, HostFacts, SilentNode } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { ClusterFacts, HostFacts, SilentNode } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import { plural, type View } from '../view.ts';
 import { explainRunning, explainSilence, silenceCauses } from './absence.ts';
 import { checkEtcd, etcdFault } from './etcd.ts';

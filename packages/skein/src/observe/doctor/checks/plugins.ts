@@ -1,7 +1,7 @@
 /** Volume plugins that do not work. */
-import type { HostFacts } from '../facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const broken = findingKind(

@@ -1,7 +1,7 @@
 /** Policy rules that are not in force, that name nobody, or that deny much. Their findings belong to the existing checks. */
-import type { DenialFacts, TrafficFacts } from '../facts.ts';
+import type { DenialFacts, TrafficFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 /** Attempts in a minute. Fewer are what rules are for. */

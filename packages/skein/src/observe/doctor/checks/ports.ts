@@ -1,8 +1,10 @@
 /** Published ports that other programs have, or whose packets they drop. */
-import type { ContainerFacts, HostFacts, PortFacts } from '../facts.ts';
+
+import { renewCommand } from '../../causes/remedies.ts';
+import type { ContainerFacts, HostFacts, PortFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
-import { aboutContainer, renewCommand, shortName, type View } from '../view.ts';
+import { aboutContainer, shortName, type View } from '../view.ts';
 import { checkFollowedRules } from './followed-rules.ts';
 import { repairCheck } from './repairs.ts';
 import { checkScopes } from './scopes.ts';

@@ -1,8 +1,9 @@
 /** Probes that get lost. They find failures that no counter sees, and those of an idle cluster. */
-import type { TunnelFacts } from '../facts.ts';
+
+import { isHeavyLoss, losesSome } from '../../causes/loss.ts';
+import type { TunnelFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import { isHeavyLoss, losesSome } from '../loss.ts';
-import type { Finding } from '../types.ts';
 import { between, plural, type View } from '../view.ts';
 import { type Pair, pairs } from './tunnel.ts';
 import { waitNote, waitOf } from './waits.ts';

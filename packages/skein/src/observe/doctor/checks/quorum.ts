@@ -1,6 +1,7 @@
 /** Whether the managers have a quorum, and all nodes reach them. */
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import type { View } from '../view.ts';
 import { absentManagers, blockedManagerPort, hasLostAddress, managerAttempts, refusalCauses } from './absence.ts';
 import { etcdFault } from './etcd.ts';

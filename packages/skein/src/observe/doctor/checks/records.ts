@@ -1,7 +1,7 @@
 /** Whether the hosts of a network know the same containers, and whether they run what the manager says. */
-import type { NetworkRecord } from '../facts.ts';
+import type { NetworkRecord } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 /** One finding for each record would be too much if a host has lost a whole network. */

@@ -1,6 +1,6 @@
-import type { RepairFacts } from '../facts.ts';
+import type { RepairFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 import { hourMs, recent, tolerableRepairs } from './rows.ts';
 

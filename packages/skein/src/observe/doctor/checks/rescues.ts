@@ -1,7 +1,7 @@
 /** Tasks that write their data beside their volume, and the volumes in which their nodes keep it. */
 import { type RescueAdvice, rescueAdvice } from '../../../base/containers/rescue.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const common = { check: 'services', standsAlone: true } as const;

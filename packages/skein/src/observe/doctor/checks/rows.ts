@@ -1,7 +1,7 @@
 /** Forwarding rows, and the links, addresses and routes of containers. */
-import type { ContainerFacts, HostFacts, NetworkFacts } from '../facts.ts';
+import type { ContainerFacts, HostFacts, NetworkFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { aboutContainer, plural, shortName, type View } from '../view.ts';
 
 /** Repairs within an hour that are only worth a note, such as those after a reload of the firewall. */

@@ -1,7 +1,7 @@
 /** Whether each scheduled job has run, and has succeeded. */
-import type { ScheduleFacts } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { ScheduleFacts } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 
 const aboutJob = (name: string, { lostNode }: ScheduleFacts) => ({
   services: [name],

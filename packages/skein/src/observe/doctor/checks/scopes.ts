@@ -1,8 +1,8 @@
 /** Published ports whose labels `skein.publish.*` match no node, so that they are closed everywhere. */
 import { overlapsText } from '../../../base/network/subnet.ts';
-import type { ScopedPortFacts } from '../facts.ts';
+import type { ScopedPortFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const openNowhere = findingKind(

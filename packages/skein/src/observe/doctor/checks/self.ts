@@ -1,6 +1,7 @@
 /** The doctor itself. */
+
+import type { CheckName } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { CheckName } from '../types.ts';
 
 export const doctorFails = findingKind(
   { name: 'doctor-fails', check: 'host', reports: 'a run of the doctor in the background that has failed (a note)' },

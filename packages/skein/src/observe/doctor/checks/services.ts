@@ -1,7 +1,7 @@
 /** Whether each service has its replicas. */
-import type { ReplicaFacts } from '../facts.ts';
-import { type Explanation, findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
+import type { ReplicaFacts } from '../../model/facts.ts';
+import type { Explanation, Finding } from '../../model/findings.ts';
+import { findingKind } from '../kind.ts';
 import { plural, type View } from '../view.ts';
 import { scheduleFindings } from './schedules.ts';
 import { killedAtStop } from './stops.ts';

@@ -1,9 +1,10 @@
 /** Settings of containers that break their connections, although no packet is lost. */
-import type { SettingsFacts } from '../connection-facts.ts';
+import type { SettingsFacts } from '../../model/connection-facts.ts';
+import { isLoopback } from '../../model/connection-facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { clientOf, commonNetworks } from '../failures.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
-import { isLoopback, type View } from '../view.ts';
+import type { View } from '../view.ts';
 
 type Proxied = SettingsFacts['proxied'][number];
 const mostNames = 5;

@@ -1,7 +1,7 @@
 /** A stack's services call each other by short names, which another stack may have, too. dockerd does not prefer the own one. */
-import type { ClusterFacts } from '../facts.ts';
+import type { ClusterFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 type Service = ClusterFacts['services'][number];

@@ -2,8 +2,9 @@
  * Firewall rules that have less effect than their author expects. A rule that opens the tunnels' port to the nodes alone is not
  * among them, because the fast path takes only the packets of nodes, too.
  */
+
+import type { Finding, Possibility } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding, Possibility } from '../types.ts';
 import type { View } from '../view.ts';
 
 const turnOff = (hostname: string): string =>

@@ -1,12 +1,15 @@
 /** Open connections whose data is not acknowledged. An experiment with a new connection tells their causes apart. */
-import type { StalledConnections } from '../connection-facts.ts';
+
+import { isFailing } from '../../causes/failing.ts';
+import { renewCommand } from '../../causes/remedies.ts';
+import { smallMtu } from '../../causes/unsteady.ts';
+import type { StalledConnections } from '../../model/connection-facts.ts';
+import type { HostFacts } from '../../model/facts.ts';
+import type { Finding, Possibility } from '../../model/findings.ts';
 import { experimentOn, explanationOf } from '../experiments.ts';
-import type { HostFacts } from '../facts.ts';
-import { clientOf, isFailing, ownerOf, partsOf } from '../failures.ts';
+import { clientOf, ownerOf, partsOf } from '../failures.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding, Possibility } from '../types.ts';
-import { smallMtu } from '../unsteady-causes.ts';
-import { plural, renewCommand, shortName, type View } from '../view.ts';
+import { plural, shortName, type View } from '../view.ts';
 
 /** Every link carries packets with this much data (RFC 879). */
 const smallBytes = 536;

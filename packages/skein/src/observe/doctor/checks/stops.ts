@@ -1,6 +1,7 @@
 /** Services whose tasks do not end when they are told to. Updates still succeed, so this is a note. */
-import { type Explanation, findingKind } from '../kind.ts';
-import type { KilledStopFacts } from '../task-facts.ts';
+import type { Explanation } from '../../model/findings.ts';
+import type { KilledStopFacts } from '../../model/task-facts.ts';
+import { findingKind } from '../kind.ts';
 import type { View } from '../view.ts';
 import { update } from './task-advice.ts';
 

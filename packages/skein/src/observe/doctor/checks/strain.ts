@@ -1,9 +1,10 @@
 /** Containers that run, but suffer from a limit or lack something. */
 import { outOfMemoryText } from '../../../base/containers/evidence.ts';
+import { renewCommand } from '../../causes/remedies.ts';
+import type { Finding } from '../../model/findings.ts';
+import type { StrainFacts } from '../../model/task-facts.ts';
 import { findingKind } from '../kind.ts';
-import type { StrainFacts } from '../task-facts.ts';
-import type { Finding } from '../types.ts';
-import { plural, renewCommand, type View } from '../view.ts';
+import { plural, type View } from '../view.ts';
 import { mountFinding } from './mounts.ts';
 import { memoryRemedy, type Owner, recreate, sufferer, update } from './task-advice.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { completedText } from '../../../base/containers/evidence.ts';
-import type { ReplicaFacts } from '../facts.ts';
+import type { ReplicaFacts } from '../../model/facts.ts';
 import { adviceFor } from './task-advice.ts';
 
 const remedy = (error: string, rest: Partial<ReplicaFacts> = {}): string =>

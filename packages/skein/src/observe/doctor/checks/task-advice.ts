@@ -2,10 +2,9 @@
 import { completedText, evidenceIn, memoryLimitIn } from '../../../base/containers/evidence.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import { bytesSize } from '../../../base/text/size.ts';
-import type { ReplicaFacts } from '../facts.ts';
-import type { Explanation } from '../kind.ts';
-import type { PlacementFacts } from '../task-facts.ts';
-import type { Possibility } from '../types.ts';
+import type { ReplicaFacts } from '../../model/facts.ts';
+import type { Explanation, Possibility } from '../../model/findings.ts';
+import type { PlacementFacts } from '../../model/task-facts.ts';
 import { aboutContainer, shortName } from '../view.ts';
 
 /** It adds to the task's error, which is what was seen. */

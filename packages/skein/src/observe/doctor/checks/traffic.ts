@@ -1,10 +1,11 @@
 /** Connections that fail and packets that are lost, as the counters of all nodes see them. */
 import { isIP } from 'node:net';
-import type { TrafficFacts } from '../facts.ts';
-import { clientOf, containersOf, failedBetween, failedShare, lastsMs, leastFailures } from '../failures.ts';
+import { failedShare, lastsMs, leastFailures } from '../../causes/failing.ts';
+import { smallMtu } from '../../causes/unsteady.ts';
+import type { TrafficFacts } from '../../model/facts.ts';
+import type { Finding, Possibility } from '../../model/findings.ts';
+import { clientOf, containersOf, failedBetween } from '../failures.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding, Possibility } from '../types.ts';
-import { smallMtu } from '../unsteady-causes.ts';
 import { isProblem } from '../verdict.ts';
 import type { View } from '../view.ts';
 import { type Counts, explainFlow, tcpPortsOf, vacantAddressOf } from './flow-causes.ts';

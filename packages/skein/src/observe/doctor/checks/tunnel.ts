@@ -1,10 +1,10 @@
 /** Packets between containers on different hosts. */
 import { isIP } from 'node:net';
-import type { HostFacts, TunnelFacts } from '../facts.ts';
+import { tunnelOverhead, wireguardOverhead } from '../../causes/overhead.ts';
+import { causesOfLostTcp, causesOfSilence, type TunnelEnd } from '../../causes/tunnel.ts';
+import type { HostFacts, TunnelFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import { tunnelOverhead, wireguardOverhead } from '../overhead.ts';
-import { causesOfLostTcp, causesOfSilence, type TunnelEnd } from '../tunnel-causes.ts';
-import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';
 import { bypassOf, checkBypassedRules } from './skipped-rules.ts';
 

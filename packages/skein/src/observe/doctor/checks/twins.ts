@@ -1,8 +1,8 @@
 /** Containers with the same address, on networks whose addresses no manager assigns. */
-import type { ContainerFacts } from '../facts.ts';
+import type { ContainerFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { clientOf } from '../failures.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 
 type Holder = ContainerFacts['endpoints'][number] & { readonly container: ContainerFacts; readonly hostname: string };

@@ -1,6 +1,7 @@
 /** Nodes that the doctor can only see from the outside. */
+
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 const outsider = findingKind(

@@ -1,7 +1,7 @@
 /** Whether a slot runs without the data that it had, or that its user may expect, or beside another writer. */
-import type { ClusterFacts } from '../facts.ts';
+import type { ClusterFacts } from '../../model/facts.ts';
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 type Doubtful = NonNullable<ClusterFacts['doubtfulVolumes']>[number];

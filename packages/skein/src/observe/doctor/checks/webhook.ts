@@ -1,6 +1,7 @@
 /** Whether alarms arrive. */
+
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
 export const webhookKind = 'webhook-fails';

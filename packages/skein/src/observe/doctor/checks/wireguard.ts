@@ -1,6 +1,7 @@
 /** Hosts that WireGuard cannot connect. */
+
+import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
-import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';
 
 const noHandshake = findingKind(

@@ -1,6 +1,7 @@
 /** Packets that have left the host. Nobody here sees where they end, so most causes are only possible. Pure. */
-import type { Possibility } from '../../doctor/types.ts';
-import { smallMtu, unsteadyCauses } from '../../doctor/unsteady-causes.ts';
+
+import { smallMtu, unsteadyCauses } from '../../causes/unsteady.ts';
+import type { Possibility } from '../../model/findings.ts';
 import { type Finding, here } from '../wording.ts';
 import type { HostTrial, Trial } from './types.ts';
 

@@ -1,6 +1,7 @@
 /** Packets that the container's own host refuses, drops or misleads. Pure. */
-import type { Possibility } from '../../doctor/types.ts';
-import { isLoopback } from '../../doctor/view.ts';
+
+import { isLoopback } from '../../model/connection-facts.ts';
+import type { Possibility } from '../../model/findings.ts';
 import { type Finding, here, nameOfDrop } from '../wording.ts';
 import type { HostTrial, Trial } from './types.ts';
 

@@ -3,9 +3,9 @@ import { normalizeAddress, Prefix } from '@skein/netlink';
 import type { Member } from '../../../base/policy/index.ts';
 import type { ContainerReport } from '../../../net/sandbox/index.ts';
 import { addressesOf } from '../../facts/host.ts';
+import type { TracedTask, TraceRequest } from '../../model/trace.ts';
 import type { TracedHost } from '../host.ts';
 import { ruleOnOutside } from '../policy.ts';
-import type { TracedTask, TraceRequest } from '../types.ts';
 import { tryAddress } from './trial.ts';
 import { explainTrial, problemOf } from './verdict.ts';
 

@@ -1,6 +1,6 @@
 /** The results of the experiments with an address that belongs to no task. */
 import type { Pings } from '../../facts/ping.ts';
-import type { Drop } from '../types.ts';
+import type { Drop } from '../../model/trace.ts';
 
 export type Answer = 'accepted' | 'reset' | 'none';
 

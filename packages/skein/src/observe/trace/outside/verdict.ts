@@ -1,5 +1,5 @@
 /** Says where the packets of a trial are lost, and which causes its results leave. Pure. */
-import type { Cause, Hop } from '../types.ts';
+import type { Cause, Hop } from '../../model/trace.ts';
 import { type Finding, here, ok } from '../wording.ts';
 import { beyondHost, largePacketsLost } from './beyond-host.ts';
 import { inHost } from './in-host.ts';

@@ -5,15 +5,13 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { NetworkNamespace } from '@skein/netlink';
 import * as fc from 'fast-check';
-import { iptablesChains } from '../../net/user-rules/from-iptables.ts';
-import { readFirewall } from '../../net/user-rules/index.ts';
-import { diagnose } from '../doctor/diagnose.ts';
-import type { Snapshot } from '../doctor/facts.ts';
-import { skippedRulesOf } from './skipped-rules.ts';
+import { iptablesChains } from '../../../net/user-rules/from-iptables.ts';
+import { readFirewall } from '../../../net/user-rules/index.ts';
+import { skippedRulesOf } from '../../facts/skipped-rules.ts';
+import type { Snapshot } from '../../model/facts.ts';
+import { diagnose } from '../diagnose.ts';
 
-const recorded = JSON.parse(
-  readFileSync(new URL('../doctor/fixtures/two-nodes.json', import.meta.url), 'utf8'),
-) as Snapshot;
+const recorded = JSON.parse(readFileSync(new URL('../fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
 const nft = (rules: string, hook = 'input', more = ''): string =>
   `nft 'table inet mine { ${more} chain first { type filter hook ${hook} priority 0; ${rules}; }; }'`;
 const tunnel = '-p udp --dport 4789';

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { lostText, withHostText } from '../../base/containers/evidence.ts';
-import { ServiceSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import { type ServiceSpecSchema, TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { lostText, withHostText } from '../../../base/containers/evidence.ts';
+import { ServiceSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type ServiceSpecSchema, TaskSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   ContainerStatusSchema,
   RestartPolicy_RestartCondition,
   TaskState,
   UpdateStatus_UpdateState,
-} from '../../base/swarmkit/gen/types_pb.js';
-import { checkServices } from '../doctor/checks/services.ts';
-import type { Snapshot } from '../doctor/facts.ts';
-import { View } from '../doctor/view.ts';
-import { replicasOf } from './replicas.ts';
+} from '../../../base/swarmkit/gen/types_pb.js';
+import { replicasOf } from '../../facts/replicas.ts';
+import type { Snapshot } from '../../model/facts.ts';
+import { View } from '../view.ts';
+import { checkServices } from './services.ts';
 
 const { READY, RUNNING, SHUTDOWN, FAILED, COMPLETE, PENDING, PREPARING } = TaskState;
 const now = 1_000_000_000;

@@ -1,7 +1,8 @@
 /** Containers that have no free local port for a connection. */
-import type { FailedConnections } from '../connection-facts.ts';
-import { failuresOf } from '../failures.ts';
-import { renewCommand } from '../view.ts';
+
+import type { FailedConnections } from '../model/connection-facts.ts';
+import { failuresOf } from './failing.ts';
+import { renewCommand } from './remedies.ts';
 
 /** The default of net.ipv4.ip_local_port_range. */
 const usualPorts = { first: 32_768, last: 60_999 } as const;

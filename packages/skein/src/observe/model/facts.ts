@@ -6,11 +6,11 @@
 import type { Rescue } from '../../base/containers/rescue-facts.ts';
 import type { BpfRefusal } from '../../base/index.ts';
 import type { EtcdCondition } from '../../swarm/replication/types.ts';
-import type { DiskContents } from '../host/disk-contents.ts';
-import type { HostCondition, HostUsage } from '../host/types.ts';
 import type { FailingClient } from './client-facts.ts';
 import type { ClusterFacts, HttpsFacts } from './cluster-facts.ts';
 import type { ConnectionFacts, DnsServerFacts, Experiment, SettingsFacts } from './connection-facts.ts';
+import type { DiskContents } from './disk-contents.ts';
+import type { HostCondition, HostUsage } from './host.ts';
 import type { LinkFacts } from './link-facts.ts';
 import type {
   ClosedPortFacts,

@@ -115,3 +115,10 @@ export type DoctorReport = {
   readonly roundTrips?: RoundTrips;
   readonly durationMs: number;
 };
+
+/** A finding has a cause, or possible ones, or needs neither because its subject says everything. */
+export type Explanation = Pick<Finding, 'seen' | 'tested'> &
+  (
+    | { readonly because?: string; readonly possible?: never; readonly remedy: string }
+    | { readonly because?: never; readonly possible: readonly Possibility[]; readonly remedy?: string }
+  );

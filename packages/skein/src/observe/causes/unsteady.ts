@@ -1,5 +1,5 @@
 /** Possible causes for connections that fail only in part. The doctor and traces share them. */
-import type { Possibility } from './types.ts';
+import type { Possibility } from '../model/findings.ts';
 
 /** Causes for a server that accepts some connections, and not others. */
 export const unsteadyCauses = (node: string, address: string, port: number): Possibility[] => [

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { silentLogger } from '../../base/index.ts';
+import { silentLogger } from '../../../base/index.ts';
 import {
   NodeSchema,
   ScheduleStatus_Run as Run,
   type ScheduleStatusSchema,
   ServiceSchema,
   TaskSchema,
-} from '../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
-import { openStore } from '../../swarm/store/index.ts';
-import { scheduleFindings } from '../doctor/checks/schedules.ts';
-import { scheduleFacts } from './schedules.ts';
+} from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { openStore } from '../../../swarm/store/index.ts';
+import { scheduleFacts } from '../../facts/schedules.ts';
+import { scheduleFindings } from './schedules.ts';
 
 const now = Date.parse('2027-01-01T12:00:00Z');
 const minutes = (count: number) => timestampFromMs(now + count * 60_000);

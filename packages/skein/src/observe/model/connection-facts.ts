@@ -1,5 +1,5 @@
 /** Facts about the connections and DNS queries that containers attempt. The rules of facts.ts apply. */
-import type { Cause } from '../trace/types.ts';
+import type { Cause } from './trace.ts';
 
 /** How a DNS server has answered queries for outside names in the last 45 s. */
 export type DnsServerFacts = {
@@ -114,3 +114,8 @@ export type SettingsFacts = {
     readonly exceptions: readonly string[];
   }[];
 };
+
+export const experimentsQuestion = 'experiments';
+export const experimentsPerHost = 4;
+
+export const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';

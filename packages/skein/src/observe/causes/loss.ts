@@ -1,5 +1,5 @@
 /** Tells the loss of a long line from a fault. Pure. */
-import type { HostFacts, TunnelFacts } from './facts.ts';
+import type { HostFacts, TunnelFacts } from '../model/facts.ts';
 
 /** Share of lost round trips between two hosts whose lines each lose 1 % in each direction. */
 const toleratedShare = 0.04;

@@ -1,6 +1,6 @@
 /** Says why the reply to a client of a published port goes astray, and what helps. For the doctor and the trace. Pure. */
-import type { ReplyStep, ReplyWay } from './client-facts.ts';
-import type { Explanation } from './kind.ts';
+import type { ReplyStep, ReplyWay } from '../model/client-facts.ts';
+import type { Explanation } from '../model/findings.ts';
 
 const gatewayBridge = 'docker_gwbridge';
 

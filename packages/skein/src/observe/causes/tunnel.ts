@@ -1,5 +1,5 @@
 /** The causes for which packets of a tunnel leave one host, and do not arrive at the other. The doctor and traces share them. */
-import type { Possibility } from './types.ts';
+import type { Possibility } from '../model/findings.ts';
 
 export interface TunnelEnd {
   readonly hostname: string;

@@ -1,5 +1,5 @@
 /** The JSON of traces: between the nodes, in the API and in `--format json`. New fields are optional. */
-import type { Possibility } from '../doctor/types.ts';
+import type { Possibility } from './findings.ts';
 
 export type Protocol = 'tcp' | 'udp';
 export type Family = 'ipv4' | 'ipv6';
