@@ -15,12 +15,16 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   // A command is answered before its commit is safe.
   changes: [`${manager}/manager.ts`, 'return this.#replication.store.settled(since);', 'return Promise.resolve();'],
   commands: [`${manager}/members/data-path/begin.ts`, 'if (port === gossipPort)', 'if (port !== gossipPort)'],
-  effects: [`${manager}/goals/moves/mover.ts`, "{ phase: Phase.DONE, error: '' }", "{ phase: Phase.FAILED, error: '' }"],
+  effects: [
+    `${manager}/goals/moves/mover.ts`,
+    "{ phase: Phase.DONE, error: '' }",
+    "{ phase: Phase.FAILED, error: '' }",
+  ],
   rest: [`${manager}/goals/scale.ts`, 'occupied.length - replicas)', 'occupied.length - replicas - 1)'],
   errors: [`${manager}/sessions/host-watch.ts`, 'news.signal])).catch(() => {});', 'news.signal]));'],
   grace: [`${manager}/model/sessions.ts`, 'gracePeriods = 3;', 'gracePeriods = 2;'],
   failover: [`${manager}/data/failover.ts`, "? 'patient' : 'fast';", "? 'patient' : 'patient';"],
-  updates: [`${manager}/goals/rollout.ts`, 'preparing >= parallelism', 'preparing > parallelism'],
+  updates: [`${manager}/replacement/turns.ts`, 'this.#taken.size < pacingOf', 'this.#taken.size <= pacingOf'],
   serves: ['skein/src/tasks/executor/readiness.ts', 'if (ports.length === 0) return false;', 'if (true) return true;'],
   // An order counts as done when it is placed.
   images: [
@@ -57,11 +61,7 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   ],
   // A run fails over like any other task.
   repeats: [`${manager}/data/failover.ts`, "if (service.scheduleStatus) return 'never';", ''],
-  removed: [
-    `${manager}/sessions/dispatcher.ts`,
-    "if (event.action === 'delete') this.#removed(event.object.id);",
-    '',
-  ],
+  removed: [`${manager}/sessions/dispatcher.ts`, "if (event.action === 'delete') this.#removed(event.object.id);", ''],
   demoted: [`${manager}/members/group/key-exchange.ts`, 'if (isManager(nodeId))', 'if (true)'],
   unlock: [`${manager}/members/file-encryption.ts`, 'keys.lock(wanted?.key);', 'keys.lock(wanted?.key.toReversed());'],
   restore: ['skein/src/swarm/node/backup.ts', "['node.json', 'keys.json', ", "['node.json', "],

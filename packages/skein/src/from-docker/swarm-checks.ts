@@ -17,6 +17,7 @@ import { checkLogConfig } from '../runtime/container/index.ts';
 import { predefinedLabel } from '../swarm/manager/addresses/index.ts';
 import { createControl } from '../swarm/manager/control/index.ts';
 import { type Control, PlaintextNetworks } from '../swarm/manager/index.ts';
+import { isQueued } from '../swarm/manager/model/replacement.ts';
 import { volumePolicyOf } from '../swarm/spec/index.ts';
 import { openStore, type Store } from '../swarm/store/index.ts';
 import { difference, type Finding, refusal, refusalsOf } from './findings.ts';
@@ -64,13 +65,16 @@ export function checkChange(state: SwarmState): Finding[] {
 }
 
 /** The progress of an update is partly in the leader's memory. */
-export function checkUpdates({ clusters, services }: SwarmObjects): Finding[] {
+export function checkUpdates({ clusters, services, tasks }: SwarmObjects): Finding[] {
   const updating = services.filter(({ updateStatus }) =>
     [UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED].includes(updateStatus?.state ?? UpdateState.UNKNOWN),
   );
   return [
     ...updating.map(({ spec }) =>
       refusal(`service ${spec?.annotations?.name} is being updated: wait for the end, or roll it back`),
+    ),
+    ...[...new Set(tasks.filter(isQueued).map(({ serviceAnnotations }) => serviceAnnotations?.name))].map((name) =>
+      refusal(`a task of service ${name} is moving to another node: wait for the end`),
     ),
     ...clusters
       .filter(({ rootCa }) => rootCa?.rootRotation)

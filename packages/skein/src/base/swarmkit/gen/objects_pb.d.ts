@@ -177,16 +177,11 @@ export declare type NodeDrain = Message<"docker.swarmkit.v1.NodeDrain"> & {
   message: string;
 
   /**
-   * IDs of the moves of volumes, and of the services whose tasks it has displaced.
+   * IDs of the moves of volumes.
    *
    * @generated from field: repeated string moves = 6;
    */
   moves: string[];
-
-  /**
-   * @generated from field: repeated string services = 7;
-   */
-  services: string[];
 
   /**
    * The node was active before.
@@ -289,7 +284,7 @@ export declare type Service = Message<"docker.swarmkit.v1.Service"> & {
   jobStatus?: JobStatus | undefined;
 
   /**
-   * Skein's own, which swarmkit skips: the tasks that `service rebalance` or a drain replaces. The next update empties it.
+   * Skein's own, which swarmkit skips: the tasks that a leader of 0.5.0 moves. Later leaders turn it into `Task.replacement`.
    *
    * @generated from field: repeated string displaced_tasks = 1000;
    */
@@ -631,6 +626,13 @@ export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
    * @generated from field: docker.swarmkit.v1.ProxyRedirects proxy_redirects = 1004;
    */
   proxyRedirects?: ProxyRedirects | undefined;
+
+  /**
+   * Skein's own. Only managers read it.
+   *
+   * @generated from field: docker.swarmkit.v1.Replacement replacement = 1050;
+   */
+  replacement?: Replacement | undefined;
 };
 
 /**
@@ -638,6 +640,212 @@ export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
  * Use `create(TaskSchema)` to create a new message.
  */
 export declare const TaskSchema: GenMessage<Task>;
+
+/**
+ * Skein's own: how a slot gets from this task to the next one (docs/adr/0037-replacement.md).
+ *
+ * @generated from message docker.swarmkit.v1.Replacement
+ */
+export declare type Replacement = Message<"docker.swarmkit.v1.Replacement"> & {
+  /**
+   * @generated from field: docker.swarmkit.v1.Replacement.Cause cause = 1;
+   */
+  cause?: Replacement_Cause | undefined;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.Replacement.Phase phase = 2;
+   */
+  phase: Replacement_Phase;
+
+  /**
+   * When the phase began, since the epoch.
+   *
+   * @generated from field: double since_ms = 3;
+   */
+  sinceMs: number;
+
+  /**
+   * The successor's ID, from STOP on.
+   *
+   * @generated from field: string next = 4;
+   */
+  next: string;
+
+  /**
+   * Why a queued one has failed.
+   *
+   * @generated from field: string error = 5;
+   */
+  error: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.Replacement.
+ * Use `create(ReplacementSchema)` to create a new message.
+ */
+export declare const ReplacementSchema: GenMessage<Replacement>;
+
+/**
+ * A record has the rules of its cause, so a leader can finish one whose cause it does not know.
+ *
+ * @generated from message docker.swarmkit.v1.Replacement.Cause
+ */
+export declare type Replacement_Cause = Message<"docker.swarmkit.v1.Replacement.Cause"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Until the successor exists, a cause with a higher rank takes the record over.
+   *
+   * @generated from field: uint32 rank = 2;
+   */
+  rank: number;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.Replacement.Pace pace = 3;
+   */
+  pace: Replacement_Pace;
+
+  /**
+   * The task stops only when a node has the successor's image.
+   *
+   * @generated from field: bool prepares = 4;
+   */
+  prepares: boolean;
+
+  /**
+   * The task has not failed, but has to go elsewhere. No restart delay applies.
+   *
+   * @generated from field: bool leaves = 5;
+   */
+  leaves: boolean;
+
+  /**
+   * Only for AT_ONCE. The others have the order of their service.
+   *
+   * @generated from field: docker.swarmkit.v1.Replacement.Order order = 6;
+   */
+  order: Replacement_Order;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.Replacement.Cause.
+ * Use `create(Replacement_CauseSchema)` to create a new message.
+ */
+export declare const Replacement_CauseSchema: GenMessage<Replacement_Cause>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.Replacement.Phase
+ */
+export enum Replacement_Phase {
+  /**
+   * @generated from enum value: QUEUED = 0;
+   */
+  QUEUED = 0,
+
+  /**
+   * A node that can run the successor fetches its image.
+   *
+   * @generated from enum value: PREPARE = 1;
+   */
+  PREPARE = 1,
+
+  /**
+   * The successor exists, and is held back until this task has stopped.
+   *
+   * @generated from enum value: STOP = 2;
+   */
+  STOP = 2,
+
+  /**
+   * @generated from enum value: START = 3;
+   */
+  START = 3,
+
+  /**
+   * The successor has come up, and may yet fail.
+   *
+   * @generated from enum value: WATCH = 4;
+   */
+  WATCH = 4,
+
+  /**
+   * @generated from enum value: DONE = 5;
+   */
+  DONE = 5,
+
+  /**
+   * @generated from enum value: FAILED = 6;
+   */
+  FAILED = 6,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.Replacement.Phase.
+ */
+export declare const Replacement_PhaseSchema: GenEnum<Replacement_Phase>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.Replacement.Pace
+ */
+export enum Replacement_Pace {
+  /**
+   * Without regard to the service's other tasks. It is done when this task has made way.
+   *
+   * @generated from enum value: AT_ONCE = 0;
+   */
+  AT_ONCE = 0,
+
+  /**
+   * The update of the service gives it a turn, and judges the successor.
+   *
+   * @generated from enum value: UPDATE = 1;
+   */
+  UPDATE = 1,
+
+  /**
+   * It takes a turn by the service's update config, while no update runs.
+   *
+   * @generated from enum value: QUEUE = 2;
+   */
+  QUEUE = 2,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.Replacement.Pace.
+ */
+export declare const Replacement_PaceSchema: GenEnum<Replacement_Pace>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.Replacement.Order
+ */
+export enum Replacement_Order {
+  /**
+   * @generated from enum value: STOP_FIRST = 0;
+   */
+  STOP_FIRST = 0,
+
+  /**
+   * The task stays wanted until its successor has started.
+   *
+   * @generated from enum value: KEEP_TASK = 1;
+   */
+  KEEP_TASK = 1,
+
+  /**
+   * The task stops, and the successor is not held back: it gets a node when its data is free.
+   *
+   * @generated from enum value: BY_DATA = 2;
+   */
+  BY_DATA = 2,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.Replacement.Order.
+ */
+export declare const Replacement_OrderSchema: GenEnum<Replacement_Order>;
 
 /**
  * Skein's own: a release has changed the port of skein.https, and the proxy still connects to that of an earlier task.

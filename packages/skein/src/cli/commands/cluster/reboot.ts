@@ -161,7 +161,7 @@ async function missingTasks(client: Client, expected: ReadonlyMap<string, number
   return undefined;
 }
 
-/** Waits until the host's tasks without data run on other nodes, and their updates have watched them. */
+/** Waits until the host's tasks without data run on other nodes, and have been watched there. */
 async function vacate({ context, manager }: Run, { server, node }: Member, moved: Set<string>): Promise<Vacating> {
   const { out, signal } = context;
   const ask = <Result>(request: (client: Client) => Promise<Result>) => patiently(context, () => manager.ask(request));
@@ -170,15 +170,8 @@ async function vacate({ context, manager }: Run, { server, node }: Member, moved
     const step = await ask((client) => client.post(`/skein/nodes/${node.ID}/vacate`));
     for (const { Name } of step.Moving) moved.add(serviceOf(Name));
     if (step.Obstacles.length > 0) throw new CommandError(step.Obstacles.join('\n'));
-    const updates = (await ask((client) => client.list('/services'))).filter(({ Spec }) => moved.has(Spec?.Name ?? ''));
-    const paused = updates.find(({ UpdateStatus }) => UpdateStatus?.State === 'paused');
-    if (paused) throw new CommandError(`service ${paused.Spec?.Name}: ${paused.UpdateStatus?.Message}`);
-    const watched = updates
-      .filter(({ UpdateStatus }) => UpdateStatus?.State === 'updating')
-      .map(({ Spec }) => Spec?.Name);
-    if (step.Moving.length === 0 && watched.length === 0) return step;
-    const names = step.Moving.map(({ Name }) => Name).join(', ');
-    const text = names ? `moving ${names}` : `watching the new tasks of ${watched.join(', ')}`;
+    if (step.Moving.length === 0) return step;
+    const text = `moving ${step.Moving.map(({ Name }) => Name).join(', ')}`;
     if (text !== shown) {
       out.write(`${server.name}: ${text}\n`);
       [shown, since] = [text, performance.now()];

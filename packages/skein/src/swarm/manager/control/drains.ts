@@ -44,7 +44,7 @@ export function drainControl(
           'Conflict',
           `no drain of ${reference} is under way: to use a drained node again, run "skein node update --availability active ${reference}"`,
         );
-      store.update((tx) => giveUpDrain(tx, node, 'it was cancelled', now()));
+      store.update((tx) => giveUpDrain(tx, node, 'it was cancelled'));
     },
   };
 }

@@ -35,7 +35,7 @@ export function nodeControl({
         checkRoleChange(tx, node, spec, members());
         startFrom(node, version);
         if (isDraining(node) && spec.availability !== node.spec?.availability)
-          Object.assign(node, givenUp(tx, node, "the node's availability was changed", now()));
+          Object.assign(node, givenUp(tx, node, "the node's availability was changed"));
         node.spec = clone(NodeSpecSchema, spec);
         node.spec.membership = node.spec.membership || NodeSpec_Membership.ACCEPTED;
         tx.update('node', node);

@@ -1,13 +1,14 @@
 /** Users' requests about rebalancing. */
+
 import type { Rebalancing } from '../../../base/engine-api/index.ts';
 import { SkeinError } from '../../../base/index.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { nodeName } from '../data/claims.ts';
 import { serviceName } from '../data/data.ts';
-import { nameOfSlot } from '../goals/moves/plan.ts';
+import { nameOfSlot } from '../data/slots.ts';
 import { isReplicated, planMoves, queueOf, storeQueue } from '../goals/rebalance/index.ts';
 import { Simulation } from '../placement/simulation.ts';
-import { pausesService } from '../replacement/displace.ts';
+import { pausesService } from '../replacement/queue.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 import type { Control } from './types.ts';

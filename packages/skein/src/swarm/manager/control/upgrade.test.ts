@@ -8,6 +8,7 @@ import {
   PluginDescriptionSchema,
   TaskState,
   TaskStatusSchema,
+  UpdateStatus_UpdateState as UpdateState,
   UpdateStatusSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { withoutUnfiltered } from '../members/reported.ts';
@@ -160,3 +161,21 @@ test('the output that 0.5.0 has quoted goes, and its nodes do not bring it back'
     withoutUnfiltered(status, about, create(NodeSchema, { description: { engine: { engineVersion } } })).err;
   assert.deepEqual([from('0.5.0', task), from('0.6.0', ended), from('0.6.0', task)], [bare, bare, err]);
 });
+
+for (const state of [UpdateState.UPDATING, UpdateState.PAUSED])
+  test(`a rebalancing that 0.5.0 has left as ${UpdateState[state]} ends without an update`, async () => {
+    await using cluster = new TestCluster();
+    const { id } = cluster.control.createService(serviceSpec('web', { image: 'web:1' }));
+    cluster.update(id, (spec) => setImage(spec, 'web:2'));
+    cluster.run(10_000, 500);
+    cluster.addNode('n2');
+    const displacedTasks = cluster.running(id).map((task) => task.id);
+    const updateStatus = create(UpdateStatusSchema, { state, message: 'rebalancing in progress' });
+    cluster.store.update((tx) => tx.update('service', { ...cluster.service(id), displacedTasks, updateStatus }));
+    upgrade(cluster);
+    cluster.run(10_000, 500);
+    assert.deepEqual(
+      [cluster.running(id).map(({ nodeId }) => nodeId), cluster.service(id).updateStatus?.state],
+      [[state === UpdateState.UPDATING ? 'n2' : 'n1'], UpdateState.COMPLETED],
+    );
+  });

@@ -1,5 +1,6 @@
 /** Gives a swarm of an earlier release, or of dockerd, the behaviour of a new one. It restarts no task. */
-import { clone } from '@bufbuild/protobuf';
+
+import { clone, create } from '@bufbuild/protobuf';
 import { withoutQuotation } from '../../../base/containers/evidence.ts';
 import { isSystemPath } from '../../../base/host/system-path.ts';
 import type { Logger } from '../../../base/index.ts';
@@ -8,10 +9,14 @@ import { stackLabel } from '../../../base/policy/index.ts';
 import { hasPlugin } from '../../../base/swarmkit/features.ts';
 import { type Cluster, type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import { UpdateStatus_UpdateState as UpdateState, UpdateStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumePolicyOf, volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction, Store, WriteTransaction } from '../../store/index.ts';
 import { followsVolumesDefault, mountsOf, serviceName } from '../data/data.ts';
 import { holdersOf, rivalsOf } from '../data/writers/rivals.ts';
+import { rebalancing } from '../goals/rebalance/index.ts';
+import { isServing, isUpdating } from '../model/tasks.ts';
+import { enqueue } from '../replacement/queue.ts';
 
 /** The value of `Cluster.defaultsRelease` once this is done. */
 export const upgradedTo = '0.6.0';
@@ -23,6 +28,7 @@ const labelsOf = (spec: ServiceSpec | undefined): Record<string, string> => spec
  * @param hostBeganWithWait whether 0.4.0 or 0.5.0 has marked this host as a new installation.
  */
 export function upgradeSwarm(store: Store, logger: Logger, hostBeganWithWait: boolean): void {
+  requeueDisplaced(store);
   const [cluster] = store.view((tx) => tx.list('cluster'));
   if (cluster === undefined || cluster.defaultsRelease === upgradedTo) return;
   const stacks = store.view((tx) => Map.groupBy(tx.list('service'), ({ spec }) => labelsOf(spec)[stackLabel] ?? ''));
@@ -38,6 +44,21 @@ export function upgradeSwarm(store: Store, logger: Logger, hostBeganWithWait: bo
     return waitsForVolumes === cluster.waitsForVolumes ? [] : concerned.map(serviceName);
   });
   logger.info({ waiting }, "the swarm has today's defaults; these services now wait for the node of their data");
+}
+
+/**
+ * A leader of 0.5.0 stores a drain, a shutdown or a rebalancing as an update, which could now be rolled back. The first two
+ * queue their tasks again by themselves, and outrank this cause.
+ */
+function requeueDisplaced(store: Store): void {
+  for (const stored of store.view((tx) => tx.list('service')).filter(({ displacedTasks }) => displacedTasks.length > 0))
+    store.update((tx) => {
+      const updateStatus = create(UpdateStatusSchema, { state: UpdateState.COMPLETED, message: 'update completed' });
+      const service = { ...stored, displacedTasks: [], updateStatus };
+      const tasks = stored.displacedTasks.flatMap((id) => tx.get('task', id) ?? []).filter(isServing);
+      tx.update('service', service);
+      if (isUpdating(stored)) enqueue(tx, service, tasks, rebalancing, Date.now());
+    });
 }
 
 /** Earlier releases have stored the output of failed tasks with the values of variables and configs. */

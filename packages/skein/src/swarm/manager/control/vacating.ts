@@ -21,7 +21,7 @@ export function vacateControl({ store, now = Date.now }: ControlOptions): Vacate
         const step = vacate(tx, id, 'careful', now());
         return { ...step, Obstacles: [...dataAtRisk(tx, id), ...step.Obstacles] };
       }),
-    cancel: (reference) => store.update((tx) => callOffVacating(tx, find(tx, 'node', reference).id, now())),
+    cancel: (reference) => store.update((tx) => callOffVacating(tx, find(tx, 'node', reference).id)),
   };
 }
 

@@ -12,7 +12,7 @@ import { copyIn, type Inventories } from '../data/copies.ts';
 import { userOf } from '../data/data.ts';
 import { tasksUsing } from '../data/groups.ts';
 import { serviceNeeding } from '../data/pruning.ts';
-import { nameOfSlot } from '../goals/moves/plan.ts';
+import { nameOfSlot } from '../data/slots.ts';
 import { listCopies } from './volume-listing.ts';
 
 interface Request {

@@ -287,11 +287,11 @@ test('rebalancing replaces as few tasks as needed, one at a time, and none with 
   assert.deepEqual(cluster.where(web).sort(), ['n1', 'n1', 'n2', 'n2', 'n3', 'n3']);
   assert.deepEqual([cluster.tasks(web).length, cluster.where(db)], [10, ['n1', 'n1']]);
   cluster.settle();
-  assert.equal(cluster.service(web).updateStatus?.state, UpdateStatus_UpdateState.COMPLETED);
+  assert.equal(cluster.service(web).updateStatus, undefined);
   assert.deepEqual(cluster.control.rebalance(['web'], false), { Tasks: [], Skipped: [], IsQueued: true });
 });
 
-test('a rebalancing that fails pauses, and restores no earlier spec', async () => {
+test('a rebalancing that fails says so, and restores no earlier spec', async () => {
   await using cluster = threeNodes();
   for (const node of ['n2', 'n3']) cluster.setNode(node, down);
   const update = create(UpdateConfigSchema, { parallelism: 1n, failureAction: UpdateConfig_FailureAction.ROLLBACK });
@@ -303,5 +303,6 @@ test('a rebalancing that fails pauses, and restores no earlier spec', async () =
   cluster.control.rebalance([], false);
   cluster.settle();
   const { updateStatus, spec } = cluster.service(web);
-  assert.deepEqual([updateStatus?.state, containerOf(spec?.task).image], [UpdateStatus_UpdateState.PAUSED, 'web:2']);
+  assert.deepEqual([updateStatus?.state, containerOf(spec?.task).image], [UpdateStatus_UpdateState.COMPLETED, 'web:2']);
+  assert.match(cluster.control.rebalanceProgress().Error, /the successor of web\.\d has failed/);
 });

@@ -1,8 +1,20 @@
+import type { SlotName } from '../../../base/engine-api/index.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { TaskState, UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { createdMs, isAlive, isJob, isWanted } from '../model/tasks.ts';
-import { isUnreachable } from './failover.ts';
+import {
+  createdMs,
+  isAlive,
+  isJob,
+  isOutdated,
+  isReady,
+  isUsable,
+  isWanted,
+  satisfiesPlacement,
+  stateOf,
+} from '../model/tasks.ts';
+import { slotName } from './claims.ts';
+import { isUnreachable, mayFailOver } from './failover.ts';
 
 /**
  * One place of a service with its tasks, past and current: a slot number of a replicated service, or a node of a global
@@ -88,4 +100,42 @@ export function wantedTasks({ tasks, spared }: Slot): Task[] {
 /** Sorts oldest first. Tasks of the same time are sorted by ID, so that the order is stable. */
 export function byAge(a: Task, b: Task): number {
   return createdMs(a) - createdMs(b) || (a.id < b.id ? -1 : 1);
+}
+
+export const nameOfSlot = ({ serviceId, serviceAnnotations, slot }: Task): SlotName => ({
+  Name: slotName({ service: serviceAnnotations?.name ?? '', slot }),
+  ServiceID: serviceId,
+  Slot: Number(slot),
+});
+
+/** @returns whether the task is on an unreachable node and may not be replaced, at least for now. */
+export function isCutOff(tx: ReadTransaction, service: Service, task: Task): boolean {
+  return isUnreachable(tx, task) && (isGlobal(service) || !mayFailOver(tx, service, task));
+}
+
+/**
+ * @returns whether the task cannot stay on its node: the node is gone, down or drained, or no longer meets the
+ * constraints.
+ */
+export function isMisplaced(tx: ReadTransaction, task: Task): boolean {
+  if (task.nodeId === '') return false;
+  const node = tx.get('node', task.nodeId);
+  return !isUsable(node) || (stateOf(task) >= TaskState.ASSIGNED && !satisfiesPlacement(node, task.spec));
+}
+
+/**
+ * @returns whether another task already takes the place of this one. It must have the current spec, unless this one is
+ * outdated too. The task that has paused an update takes no place.
+ */
+export function hasSuccessor(tx: ReadTransaction, service: Service, slot: Slot, task: Task): boolean {
+  const others = wantedTasks(slot).filter((other) => other.id !== task.id && isAlive(other) && !isMisplaced(tx, other));
+  if (!isOutdated(tx, service, task)) return others.some((other) => !isOutdated(tx, service, other));
+  const isPaused = service.updateStatus?.state === UpdateState.PAUSED;
+  return others.some((other) => !isPaused || isReady(other) || isOutdated(tx, service, other));
+}
+
+/** @returns the slot's task of the current spec: a running one, or else the newest. */
+export function currentTask(tx: ReadTransaction, service: Service, slot: Slot): Task | undefined {
+  const current = wantedTasks(slot).filter((task) => isAlive(task) && !isOutdated(tx, service, task));
+  return current.find((task) => stateOf(task) === TaskState.RUNNING) ?? current.at(-1);
 }

@@ -12,7 +12,7 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { cacheLabel, lacksFailureAction, lacksOrder } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isOutdated, stateOf } from '../model/tasks.ts';
+import { hasOldSpec, stateOf } from '../model/tasks.ts';
 import { claimsIn, isCurrent, Kind } from './claims.ts';
 import { mountsOf, serviceName } from './data.ts';
 
@@ -55,7 +55,7 @@ export function startsFirst(tx: ReadTransaction, service: Service, direction = d
 export const mayHaveRun = (tx: ReadTransaction, service: Service): boolean =>
   tx.tasksByService(service.id).some((task) => {
     const state = stateOf(task);
-    if (isOutdated(tx, service, task) || state === TaskState.REJECTED || task.status?.container?.neverStarted)
+    if (hasOldSpec(tx, service, task) || state === TaskState.REJECTED || task.status?.container?.neverStarted)
       return false;
     return state >= TaskState.STARTING || (task.desiredState === TaskState.RUNNING && state >= TaskState.ASSIGNED);
   });

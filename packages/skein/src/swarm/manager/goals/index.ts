@@ -7,5 +7,4 @@ export { Orchestrator } from './orchestrator.ts';
 export { OrphanKeeper, orphanTasks } from './orphans.ts';
 export { TaskReaper } from './reaper.ts';
 export { ReplacementLog } from './replacement-log.ts';
-export { mayRestart, stopTimeoutMs } from './restart.ts';
-export { setUpdateStatus } from './update-status.ts';
+export { mayRestart } from './restart.ts';

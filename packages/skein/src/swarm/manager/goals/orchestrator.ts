@@ -5,12 +5,15 @@ import { NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeDescriptionSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { isUnreachable } from '../data/failover.ts';
-import { isGlobal } from '../data/slots.ts';
+import { isGlobal, slotKey } from '../data/slots.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../model/loop.ts';
-import { isAlive, isJob } from '../model/tasks.ts';
-import { HeldTasks, type Preparation } from '../replacement/held-tasks.ts';
+import { isLeaving, Pace, paceOf } from '../model/replacement.ts';
+import { isAlive, isJob, isUpdating, isWanted } from '../model/tasks.ts';
+import { serveQueue } from '../replacement/queue.ts';
+import { releaseTasks } from '../replacement/release.ts';
+import { type Preparation, Steps } from '../replacement/steps.ts';
 import { dropOutdatedTasks, mayRetry, recordRun } from './cron/index.ts';
-import { releaseTasks, restartTasks, settleReplacements } from './restart.ts';
+import { restartTasks, settleReplacements } from './restart.ts';
 import { Rollouts } from './rollout.ts';
 import { endEarlierIterations, removeTasks, scale } from './scale.ts';
 
@@ -27,6 +30,8 @@ export class Orchestrator implements LoopTask {
    * BOUNDED by the services.
    */
   readonly #unreachable = new Set<string>();
+  /** Services that wait for new tasks to come up. BOUNDED by the services. */
+  readonly #changing = new Set<string>();
   /** Services to reconcile later, with the time. */
   readonly #due = new Map<string, number>();
   #ranAt = 0;
@@ -74,6 +79,8 @@ export class Orchestrator implements LoopTask {
         const next = service && !service.pendingDelete ? this.#settle(tx, service, now) : this.#remove(tx, id);
         if (tx.tasksByService(id).some((task) => isUnreachable(tx, task))) this.#unreachable.add(id);
         else this.#unreachable.delete(id);
+        if (isChanging(tx, id)) this.#changing.add(id);
+        else this.#changing.delete(id);
         return tx.isFull ? now : next;
       });
     } catch (error) {
@@ -90,25 +97,25 @@ export class Orchestrator implements LoopTask {
 
   /** Each step needs the complete result of the one before. @returns when to continue. */
   #settle(tx: WriteTransaction, service: Service, now: number): number | undefined {
-    const held = new HeldTasks(tx, service, now, this.#preparation);
+    const steps = new Steps(tx, service, now, this.#preparation);
     for (const step of [endEarlierIterations, dropOutdatedTasks, settleReplacements, restartTasks, scale]) {
-      step(tx, service, now, held);
+      step(tx, service, now, steps);
       if (tx.isFull) return now;
     }
-    const next = new Earliest();
-    if (!isJob(service)) next.add(this.#rollouts.step(tx, service, now, held));
-    next.add(held.explain());
-    if (mayRetry(tx, service, now)) next.add(releaseTasks(tx, service, now));
+    if (!isJob(service) && !this.#rollouts.step(steps)) serveQueue(steps);
+    if (mayRetry(tx, service, now)) steps.wake.add(releaseTasks(tx, service, now));
+    steps.finish();
     recordRun(tx, service, now);
-    return next.time;
+    return steps.wake.time;
   }
 
   /** A task's progress up to RUNNING only matters to updates and to replacements. */
   #changesService({ action, object, previous }: StoreEvent): boolean {
     const [after, before] = [object as Task, previous as Task];
-    if (action !== 'update' || this.#rollouts.awaits(after.serviceId) || this.#unreachable.has(after.serviceId))
+    if (action !== 'update' || this.#changing.has(after.serviceId) || this.#unreachable.has(after.serviceId))
       return true;
-    return !isAlive(after) || after.desiredState !== before.desiredState;
+    const isReplaced = after.replacement?.phase !== before.replacement?.phase;
+    return !isAlive(after) || after.desiredState !== before.desiredState || isReplaced;
   }
 
   /**
@@ -123,6 +130,15 @@ export class Orchestrator implements LoopTask {
       for (const task of tx.tasksByNode(event.object.id)) this.#dirty.add(task.serviceId);
     });
   }
+}
+
+function isChanging(tx: WriteTransaction, serviceId: string): boolean {
+  const service = tx.get('service', serviceId);
+  if (!service || isJob(service)) return false;
+  const tasks = tx.tasksByService(serviceId);
+  const slots = tasks.filter(isWanted).map((task) => slotKey(service, task));
+  const takesTurn = (task: Task): boolean => isLeaving(task) && paceOf(task) !== Pace.AT_ONCE;
+  return isUpdating(service) || tasks.some(takesTurn) || new Set(slots).size < slots.length;
 }
 
 function changesStatus({ object, previous }: StoreEvent): boolean {

@@ -3,11 +3,15 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { byAge, isGlobal, slotKey } from '../data/slots.ts';
 import type { LoopContext, LoopTask } from '../model/loop.ts';
+import { isLeaving } from '../model/replacement.ts';
 import { isAlive, isOnNode, isWanted, stateOf } from '../model/tasks.ts';
+import { failureOf } from '../replacement/queue.ts';
 import { keepAttempts } from './attempts.ts';
 
 /** Tasks kept per slot, including the current one (swarmkit api/defaults). */
 const defaultHistoryLimit = 5n;
+/** The cause of a queued replacement has this long to read its failure. */
+const failureKeptMs = 60_000;
 
 /** The loop that deletes tasks: removed ones when they have ended, and ended ones that exceed the history limit. */
 export class TaskReaper implements LoopTask {
@@ -78,6 +82,7 @@ function trimHistory(tx: WriteTransaction, service: Service, now: number): void 
     const deleted = new Set<Task>();
     for (const task of ended.sort((a, b) => iterationOf(a) - iterationOf(b) || byAge(a, b)).slice(0, surplus)) {
       if (tx.isFull) break;
+      if (isNeeded(task, now)) continue;
       tx.delete('task', task.id);
       deleted.add(task);
     }
@@ -89,6 +94,10 @@ function trimHistory(tx: WriteTransaction, service: Service, now: number): void 
     );
   }
 }
+
+/** The task carries the record of its replacement. */
+const isNeeded = (task: Task, now: number): boolean =>
+  isLeaving(task) || (failureOf(task) !== undefined && now - (task.replacement?.sinceMs ?? 0) < failureKeptMs);
 
 /** After a clock was set back, the tasks of a job's current run look older than those of earlier runs. */
 const iterationOf = ({ jobIteration }: Task): number => Number(jobIteration?.index ?? 0n);

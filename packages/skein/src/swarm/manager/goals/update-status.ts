@@ -35,7 +35,7 @@ export function actOnFailure(tx: WriteTransaction, service: Service, task: Task,
 
 /** It precedes the task's error, whose quotation of the output some readers cut off. */
 const wayBack = (service: Service): string =>
-  hasWayBack(service) && !service.previousNeverRan && lacksFailureAction(service.spec?.update)
+  service.previousSpec && !service.previousNeverRan && lacksFailureAction(service.spec?.update)
     ? ` (the new version may have changed the service's data: if the former one can still use it, run "skein service rollback ${serviceName(service)}")`
     : '';
 
@@ -75,12 +75,8 @@ export function complete(tx: WriteTransaction, service: Service, now: number): v
   else setUpdateStatus(tx, service.id, State.ROLLBACK_COMPLETED, `rollback completed${cause}`, now);
 }
 
-/** A rebalancing has changed no spec that could be restored. */
-const hasWayBack = ({ previousSpec, displacedTasks }: Service): boolean =>
-  previousSpec !== undefined && displacedTasks.length === 0;
-
 const rollsBack = (tx: WriteTransaction, service: Service): boolean =>
-  hasWayBack(service) && failureActionOf(tx, service) === FailureAction.ROLLBACK;
+  service.previousSpec !== undefined && failureActionOf(tx, service) === FailureAction.ROLLBACK;
 
 /** Restores the previous spec. */
 function rollBack(tx: WriteTransaction, id: string, cause: string): void {
@@ -128,7 +124,6 @@ export function setUpdateStatus(
   service.updateStatus.state = state;
   service.updateStatus.message = message;
   service.updateStatus.isRefused = isRefused;
-  if (state === State.COMPLETED) service.displacedTasks = [];
   if (state === State.UPDATING) service.updateStatus.startedAt = timestampFromMs(now);
   if (state === State.COMPLETED || state === State.ROLLBACK_COMPLETED)
     service.updateStatus.completedAt = timestampFromMs(now);

@@ -17,9 +17,9 @@ import { comparableSpec } from '../model/comparable-spec.ts';
 import {
   createdMs,
   hasFinished,
+  hasOldSpec,
   isAlive,
   isJob,
-  isOutdated,
   isReady,
   isSameTemplate,
   isUnfinished,
@@ -37,12 +37,12 @@ function isOnTrial(tx: ReadTransaction, service: Service, now: number): boolean 
   if (!service.previousSpec || service.previousNeverRan || isJob(service)) return false;
   const wanted = tx.tasksByService(service.id).filter(isWanted);
   // The leader may not have begun the update yet.
-  if (!service.updateStatus) return wanted.some((task) => isOutdated(tx, service, task));
+  if (!service.updateStatus) return wanted.some((task) => hasOldSpec(tx, service, task));
   if (!isUnfinished(service)) return hasLoopedSinceUpdate(tx, service, now);
   const steadyMs = service.updateStatus?.state === State.PAUSED ? recoveredMs : 0;
   const works = (task: Task): boolean =>
     isReady(task) &&
-    !isOutdated(tx, service, task) &&
+    !hasOldSpec(tx, service, task) &&
     now - (task.status?.timestamp ? timestampMs(task.status.timestamp) : 0) >= steadyMs;
   return wanted.length === 0 || !wanted.every(works);
 }
@@ -51,7 +51,7 @@ function isOnTrial(tx: ReadTransaction, service: Service, now: number): boolean 
 function hasLoopedSinceUpdate(tx: ReadTransaction, service: Service, now: number): boolean {
   const { state, completedAt } = service.updateStatus ?? {};
   if (state !== State.COMPLETED || !completedAt || now - timestampMs(completedAt) > youngMs) return false;
-  const own = tx.tasksByService(service.id).filter((task) => !isOutdated(tx, service, task));
+  const own = tx.tasksByService(service.id).filter((task) => !hasOldSpec(tx, service, task));
   const livedMs = (task: Task): number =>
     (isAlive(task) || !task.status?.timestamp ? now : timestampMs(task.status.timestamp)) - createdMs(task);
   const crashes = own.filter((task) => stateOf(task) === TaskState.FAILED).length;
@@ -64,7 +64,7 @@ export function workingTemplate(tx: ReadTransaction, service: Service, now: numb
   // The replicas that an update adds itself come before its status, and get its spec.
   if (!spec || !previousSpec || !isUnfinished(service) || !isOnTrial(tx, service, now)) return service;
   // The former version must not meet files that only the new one has in use.
-  const stillRuns = tx.tasksByService(service.id).some((task) => isWanted(task) && isOutdated(tx, service, task));
+  const stillRuns = tx.tasksByService(service.id).some((task) => isWanted(task) && hasOldSpec(tx, service, task));
   if (!stillRuns && writesData(tx, service)) return service;
   return { ...service, spec: withTasksOf(spec, previousSpec), specVersion: previousSpecVersion };
 }
@@ -83,7 +83,7 @@ export function replaceSpec(
   if (before.spec?.annotations?.name !== spec.annotations?.name)
     throw new RpcError('Unimplemented', 'renaming services is not supported');
   const specVersion = create(VersionSchema, { index: version });
-  Object.assign(service, { spec, specVersion, updateStatus: undefined, displacedTasks: [] });
+  Object.assign(service, { spec, specVersion, updateStatus: undefined });
   const isSame = isSameSpec(before.spec, spec);
   const isScaled = !isSame && isSameSpec(before.spec && { ...before.spec, mode: spec.mode }, spec);
   const history = before.specHistory ?? create(SpecHistorySchema);
@@ -94,7 +94,7 @@ export function replaceSpec(
     service.hasFailedBetween ||= mayHaveRun(tx, before);
     if (isScaled && service.previousSpec) service.previousSpec = { ...service.previousSpec, mode: spec.mode };
     if (isSameTemplate(before.spec?.task, spec.task)) continueUpdate(service, before, isScaled);
-  } else if (!isSame || tx.tasksByService(service.id).some((task) => isWanted(task) && isOutdated(tx, service, task))) {
+  } else if (!isSame || tx.tasksByService(service.id).some((task) => isWanted(task) && hasOldSpec(tx, service, task))) {
     service.previousSpec = before.spec;
     service.previousSpecVersion = before.specVersion;
     service.previousNeverRan = !hasRun(tx, before);
@@ -123,7 +123,7 @@ function continueUpdate(service: Service, before: Service, isScaled: boolean): v
 /** @returns false if all tasks of the service's spec have failed, or are not ready yet. */
 function hasRun(tx: ReadTransaction, service: Service): boolean {
   if (service.updateStatus && !isUnfinished(service)) return true;
-  const own = tx.tasksByService(service.id).filter((task) => !isOutdated(tx, service, task));
+  const own = tx.tasksByService(service.id).filter((task) => !hasOldSpec(tx, service, task));
   const hasServed = (task: Task): boolean =>
     isReady(task) || hasFinished(task) || !!task.status?.container?.listening?.ports.length;
   return own.length === 0 || own.some(hasServed);
@@ -140,7 +140,6 @@ export function rollBack(service: Service, now: number, labels: Labels | undefin
     service.previousSpecVersion = specVersion;
   } else if ((updateStatus?.state ?? State.UNKNOWN) < State.ROLLBACK_STARTED)
     throw new RpcError('FailedPrecondition', `service ${service.id} does not have a previous spec`);
-  service.displacedTasks = [];
   if (service.specHistory) service.specHistory.isRolledBack = true;
   // Jobs have no rollout. Their iteration shows the progress.
   if (isJob(service)) return;

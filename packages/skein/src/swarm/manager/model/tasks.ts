@@ -1,5 +1,5 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
-import { timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
+import { durationMs, timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
 import { newObjectId } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
 import { type Cluster, type Node, type Service, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
@@ -24,6 +24,7 @@ import {
 import { parseConstraints, satisfiesConstraints } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { comparableSpec } from './comparable-spec.ts';
+import { isDisplaced } from './replacement.ts';
 
 export function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;
@@ -115,9 +116,12 @@ export interface NewTask {
   readonly now: number;
 }
 
-/** @returns whether the service's tasks are not all known to work with its spec. A rebalancing changes no spec. */
-export const isUnfinished = ({ updateStatus, displacedTasks }: Service): boolean =>
-  displacedTasks.length === 0 && [UpdateState.UPDATING, UpdateState.PAUSED].includes(updateStatus?.state ?? 0);
+/** @returns whether the service's tasks are not all known to work with its spec. */
+export const isUnfinished = ({ updateStatus }: Service): boolean =>
+  [UpdateState.UPDATING, UpdateState.PAUSED].includes(updateStatus?.state ?? 0);
+
+export const isUpdating = ({ updateStatus }: Service): boolean =>
+  [UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED].includes(updateStatus?.state ?? 0);
 
 /** @returns the spec with another version's tasks. The ports in the label skein.https belong to those. */
 export function withTasksOf(
@@ -134,7 +138,7 @@ export function withTasksOf(
 /** @returns the service as the task's successor gets it. After a failed update, that is with the task's own spec. */
 export function templateOf(service: Service, task: Task, keepsSpec = false): Service {
   const { spec, updateStatus } = service;
-  const hasFailed = updateStatus?.isRefused || (updateStatus?.state === UpdateState.PAUSED && isUnfinished(service));
+  const hasFailed = updateStatus?.isRefused || updateStatus?.state === UpdateState.PAUSED;
   if (!(keepsSpec || hasFailed) || !spec) return service;
   return {
     ...service,
@@ -218,13 +222,16 @@ function withoutPlacement({ spec }: Pick<Task, 'spec'>): TaskSpec {
   return copy;
 }
 
+/** @returns whether the task gives way to one with the service's present spec. */
+export const isOutdated = (tx: ReadTransaction, service: Service, task: Task): boolean =>
+  isDisplaced(task) || hasOldSpec(tx, service, task);
+
 /**
  * @returns whether a task differs from its service's spec and must be replaced. Changed placement constraints do not
  * count while the task's node meets them. Changed registry credentials do not count once the task has its image
  * (swarmkit manager/orchestrator/task.go).
  */
-export function isOutdated(tx: ReadTransaction, service: Service, task: Task): boolean {
-  if (service.displacedTasks.includes(task.id)) return true;
+export function hasOldSpec(tx: ReadTransaction, service: Service, task: Task): boolean {
   if ((task.specVersion?.index ?? 0n) === (service.specVersion?.index ?? 0n)) return false;
   const wanted = comparableSpec(service.spec?.task);
   const actual = comparableSpec(task.spec);
@@ -279,3 +286,14 @@ const rebootMs = 240_000;
 
 /** @returns whether the node's host has announced a shutdown, and may still return in time. */
 export const isRebooting = ({ status }: Node, now: number): boolean => now < (status?.vacatedUntilMs ?? 0) + rebootMs;
+
+/** Time for draining connections, SIGKILL and reporting, on top of a task's grace period. */
+const stopOverheadMs = 15_000;
+/** swarmkit manager/orchestrator/restart: defaultOldTaskTimeout. */
+const leastStopMs = 60_000;
+
+/** @returns how long a task may take to stop. */
+export function stopTimeoutMs({ spec }: Task): number {
+  const grace = spec?.runtime.case === 'container' ? spec.runtime.value.stopGracePeriod : undefined;
+  return Math.max(leastStopMs, grace ? durationMs(grace) + stopOverheadMs : 0);
+}

@@ -1,7 +1,6 @@
 /**
- * successors: makes sure that a task's successor can start before the task stops (docs/adr/0033-image-first.md). It
- * forecasts the successor's node, and orders the image there. It writes nothing to the store.
+ * replacement: gets a slot from one task to the next, whatever the cause (docs/adr/0037-replacement.md). It has the
+ * successor's image fetched, creates it, stops the old task at the right moment, and stores what `placement` decides.
  */
-export { successorOf } from './forecast.ts';
 export { Spares } from './spares.ts';
-export { type Readiness, Successors } from './successors.ts';
+export { Successors } from './successors.ts';

@@ -2,15 +2,16 @@ import { type Clock, hasFeature } from '../../../base/index.ts';
 import { ImageReport_State as State } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
-import { NodeStatus_State, UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { AddressBook, overlayNetworks, type Quarantine } from '../addresses/index.ts';
 import { nodeName } from '../data/claims.ts';
 import { isMovable } from '../data/data.ts';
 import { volumesOf } from '../data/homes.ts';
 import { unheardNodes } from '../data/roll-call.ts';
+import { versionOf } from '../data/slots.ts';
 import { isRestarting } from '../model/sessions.ts';
-import { isJob, isServing, isWanted, templateOf } from '../model/tasks.ts';
+import { isJob, isServing, isUpdating, isWanted, templateOf } from '../model/tasks.ts';
 import { forecast, type Question, successorOf } from './forecast.ts';
 import { type ImageOrders, isImageFirst, leaseMs } from './image-orders.ts';
 
@@ -27,7 +28,7 @@ const pollMs = { least: 25, most: 500 } as const;
 
 export type Readiness =
   /** The task may stop. Without a node, nothing was prepared. */
-  | { readonly is: 'ready'; readonly nodeId?: string }
+  | { readonly is: 'ready'; readonly nodeId?: string | undefined }
   /** Ask again after `againMs`. The text is '' while the wait is too short to tell. */
   | { readonly is: 'waiting'; readonly text: string; readonly againMs: number }
   | { readonly is: 'refused'; readonly text: string; readonly lacks: 'image' | 'node' };
@@ -127,12 +128,10 @@ export class Successors {
   }
 
   /** @returns whether an update has begun to prepare this slot. */
-  #isUpdateWaiting({ updateStatus, displacedTasks, specVersion }: Service, task: Task): boolean {
+  #isUpdateWaiting(service: Service, task: Task): boolean {
     const plan = this.#plans.get(slotOf(task));
-    const isUpdate = [UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED].includes(updateStatus?.state ?? 0);
-    const isCurrent =
-      plan?.specVersion === (specVersion?.index ?? 0n) && this.#clock.elapsed() - plan.askedAt <= leaseMs.open;
-    return isUpdate && displacedTasks.length === 0 && isCurrent;
+    const isCurrent = plan?.specVersion === versionOf(service) && this.#clock.elapsed() - plan.askedAt <= leaseMs.open;
+    return isUpdating(service) && isCurrent;
   }
 
   /** A task that does not serve has nothing to lose, unless it is the restart of one that did. */

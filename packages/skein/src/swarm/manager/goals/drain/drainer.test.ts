@@ -7,7 +7,6 @@ import { NodeSpec_Availability as Availability } from '../../../../base/swarmkit
 import {
   UpdateConfig_FailureAction as FailureAction,
   UpdateConfig_UpdateOrder as Order,
-  UpdateStatus_UpdateState as State,
   TaskState,
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
@@ -61,7 +60,7 @@ test('a drain moves the data and never lacks a task with start-first, whenever t
       await cluster.pass(10_000);
       const { hosts, availability, web } = swarm;
       assert.deepEqual([state.fewest, hosts().length, hosts().includes('n1'), availability()], [2, 3, false, 'DRAIN']);
-      assert.deepEqual([cluster.moves.length, cluster.service(web).updateStatus?.state], [1, State.COMPLETED]);
+      assert.deepEqual([cluster.moves.length, cluster.service(web).updateStatus?.state], [1, undefined]);
     }),
     { numRuns: 8 },
   );

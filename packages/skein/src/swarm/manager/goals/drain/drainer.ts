@@ -85,7 +85,7 @@ export class Drainer implements Disposable {
       const { message = '', patienceMs = Number.POSITIVE_INFINITY } = wait ?? {};
       try {
         this.#change(nodeId, signal, (tx, node) => {
-          if (clock.elapsed() - since >= patienceMs) giveUpDrain(tx, node, message, clock.date());
+          if (clock.elapsed() - since >= patienceMs) giveUpDrain(tx, node, message);
           else if (message !== node.drain.message) changeDrain(tx, node, { message });
         });
       } catch (error) {
@@ -133,11 +133,7 @@ export class Drainer implements Disposable {
   }
 
   #handOver(nodeId: string, signal: AbortSignal): Wait | undefined {
-    return this.#change(nodeId, signal, (tx, node) => {
-      const { begun, wait } = handOver(tx, nodeId, node.drain, this.#context.clock.date());
-      if (begun.length > 0) changeDrain(tx, node, { services: [...new Set([...node.drain.services, ...begun])] });
-      return wait;
-    });
+    return this.#change(nodeId, signal, (tx) => handOver(tx, nodeId, this.#context.clock.date()));
   }
 
   /** The node is paused only now, because a database that crashes during its move has to start there again. */

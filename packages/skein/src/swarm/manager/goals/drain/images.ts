@@ -1,9 +1,9 @@
 /** Before a drain changes anything, other nodes fetch the images of the node's tasks. A move fetches its own. */
 import type { ReadTransaction } from '../../../store/index.ts';
 import { dataOf, slotSpecOf } from '../../data/data.ts';
+import { nameOfSlot } from '../../data/slots.ts';
 import type { Wait } from '../../replacement/arrival.ts';
 import type { Successors } from '../../replacement/index.ts';
-import { nameOfSlot } from '../moves/plan.ts';
 
 /** @returns undefined when all have arrived. */
 export function awaitedImages(tx: ReadTransaction, nodeId: string, successors: Successors): Wait | undefined {

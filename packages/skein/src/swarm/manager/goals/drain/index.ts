@@ -1,7 +1,6 @@
 /** drain: empties a node for `skein node drain`, whether or not that command still runs. */
 
 export { Drainer } from './drainer.ts';
-export { callOffHandover } from './handover.ts';
 export { followShutdown } from './shutdown.ts';
 export { beginDrain, givenUp, giveUpDrain, isDraining, Phase as DrainPhase } from './state.ts';
 export { callOffVacating, planVacating, vacate } from './vacate.ts';

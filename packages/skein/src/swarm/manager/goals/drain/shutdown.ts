@@ -10,6 +10,6 @@ export function followShutdown(store: Store, nodeId: string, shutdown: Shutdown 
     return Moving.map(({ Name }) => Name);
   }
   const node = store.view((tx) => tx.get('node', nodeId));
-  if (node && hasLapsed(node, now)) store.update((tx) => callOffVacating(tx, nodeId, now));
+  if (node && hasLapsed(node, now)) store.update((tx) => callOffVacating(tx, nodeId));
   return [];
 }

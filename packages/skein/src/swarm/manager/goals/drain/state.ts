@@ -19,6 +19,8 @@ export const isDraining = (node: Node | undefined): node is DrainingNode =>
   node?.drain !== undefined && node.drain.phase < Phase.DONE;
 
 export function beginDrain(tx: WriteTransaction, node: Node, leaveBehind: boolean, now: number): void {
+  // An earlier attempt may have left failures.
+  callOffHandover(tx, node.id);
   const drain = create(NodeDrainSchema, { id: newObjectId(), leaveBehind, begunMs: now });
   tx.update('node', { ...node, drain });
 }
@@ -34,13 +36,13 @@ export function changeDrain(
 }
 
 /** Tasks that are still on the node stay there. A move that has begun goes on. @returns the change for the node. */
-export function givenUp(tx: WriteTransaction, { id, drain }: DrainingNode, message: string, now: number) {
-  callOffHandover(tx, id, drain.services, now);
+export function givenUp(tx: WriteTransaction, { id, drain }: DrainingNode, message: string) {
+  callOffHandover(tx, id);
   return { drain: { ...drain, phase: Phase.FAILED, message } };
 }
 
 /** Also lets the node take new tasks again. */
-export function giveUpDrain(tx: WriteTransaction, node: DrainingNode, message: string, now: number): void {
-  const { drain } = givenUp(tx, node, message, now);
+export function giveUpDrain(tx: WriteTransaction, node: DrainingNode, message: string): void {
+  const { drain } = givenUp(tx, node, message);
   changeDrain(tx, node, drain, drain.hasPaused ? Availability.ACTIVE : undefined);
 }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { clone, create, type MessageInitShape } from '@bufbuild/protobuf';
 import { ImageReport_State as Fetch, ShutdownSchema } from '../../../../base/swarmkit/gen/dispatcher_pb.js';
+import { ClusterSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../../base/swarmkit/gen/specs_pb.js';
 import {
   RestartPolicy_RestartCondition as Condition,
@@ -204,14 +205,31 @@ test('a planned reboot reports a successor that fails, and calling it off leaves
   cluster.behaviour = () => TaskState.FAILED;
   cluster.control.vacating.step('n1');
   cluster.run(2_000);
-  assert.match(cluster.control.vacating.step('n1').Obstacles.join(), /^service web: update paused/);
+  assert.match(cluster.control.vacating.step('n1').Obstacles.join(), /^the successor of web.1 has failed/);
   cluster.control.vacating.cancel('n1');
   cluster.run(20_000, 500);
   assert.deepEqual([cluster.tasks(web).filter(isWanted).length, cluster.where(web)], [1, ['n1']]);
   assert.deepEqual(
     [cluster.service(web).updateStatus?.state, cluster.node('n1').status?.vacatedUntilMs],
-    [State.COMPLETED, 0],
+    [undefined, 0],
   );
+});
+
+test('a planned reboot watches the successor, also if the swarm keeps no history of tasks', async () => {
+  await using cluster = swarmWith([serviceSpec('web')]);
+  cluster.store.update((tx) => {
+    const stored = clone(ClusterSchema, tx.list('cluster')[0] ?? assert.fail());
+    Object.assign(stored.spec?.orchestration ?? assert.fail(), { taskHistoryRetentionLimit: 0n });
+    tx.update('cluster', stored);
+  });
+  const step = () => cluster.control.vacating.step('n1');
+  step();
+  cluster.run(2_000);
+  const [next = assert.fail()] = cluster.running();
+  assert.deepEqual([next.nodeId === 'n1', step().Moving.length, cluster.announce()], [false, 1, []]);
+  cluster.report(next.id, TaskState.FAILED);
+  cluster.run(1_000);
+  assert.match(step().Obstacles.join(), /^the successor of web.1 has failed/);
 });
 
 test('a planned reboot refuses to send a task to an empty volume, unless its label allows that', async () => {

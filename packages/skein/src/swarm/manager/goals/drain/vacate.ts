@@ -3,20 +3,23 @@
  * availability alone. The host or `skein cluster reboot` repeats its request, and each request takes one step from the store.
  * So a new leader continues, and the mark on the node lapses if the requests end.
  */
+
 import type { Vacating } from '../../../../base/engine-api/index.ts';
 import type { Node, Service, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
-import { RestartPolicy_RestartCondition as Condition, TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
+import { RestartPolicy_RestartCondition as Condition } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../../store/index.ts';
 import { hasData, serviceName } from '../../data/data.ts';
-import { slotKey, slotsOf } from '../../data/slots.ts';
-import { isAlive, isOnNode, isUnfinished, isWanted, setDesiredState, templateOf } from '../../model/tasks.ts';
+import { nameOfSlot, slotKey, slotsOf } from '../../data/slots.ts';
+import { defineCause, isQueued, Pace } from '../../model/replacement.ts';
+import { isAlive, isOnNode, isWanted } from '../../model/tasks.ts';
 import { Simulation } from '../../placement/simulation.ts';
-import { arrivalOf, startMs } from '../../replacement/arrival.ts';
-import { displaceTasks, isBehind, isUpdating, pausesService } from '../../replacement/displace.ts';
-import { createTask } from '../../replacement/expected-ports.ts';
+import { arrivalOf } from '../../replacement/arrival.ts';
+import { replaceNow } from '../../replacement/begin.ts';
+import { callOff, enqueue, failureOf, hasStalled, pausesService } from '../../replacement/queue.ts';
 import { mayRestart } from '../index.ts';
-import { nameOfSlot } from '../moves/plan.ts';
-import { callOffHandover } from './handover.ts';
+
+const shutdown = defineCause({ name: 'shutdown', rank: 20, pace: Pace.QUEUE, prepares: true, leaves: true });
+const urgentShutdown = defineCause({ name: 'urgent shutdown', rank: 50, leaves: true });
 
 /** The mark lasts this long, and is renewed after half of that. In milliseconds. */
 export const vacateMs = 60_000;
@@ -70,11 +73,9 @@ const successorOf = (tx: ReadTransaction, { id, serviceId, slot }: Task): Task |
     .tasksByService(serviceId)
     .find((other) => other.id !== id && other.slot === slot && isWanted(other) && isAlive(other));
 
-const isDisplaced = ({ displacedTasks }: Service, { id }: Task): boolean => displacedTasks.includes(id);
-
-/** @returns why no update can replace the tasks. Displacing them would continue an update that has paused. */
+/** @returns why the service's tasks cannot be queued. */
 function obstacleOf(tx: ReadTransaction, service: Service): string | undefined {
-  if (isUpdating(service) || !isBehind(tx, service)) return undefined;
+  if (!hasStalled(tx, service)) return undefined;
   return `the update of ${serviceName(service)} has not ended: finish it, or roll it back`;
 }
 
@@ -93,54 +94,35 @@ export function planVacating(tx: ReadTransaction, nodeId: string, now: number): 
 /** Takes one step. @returns the tasks that do not run on another node yet, and what has failed. */
 export function vacate(tx: WriteTransaction, nodeId: string, haste: Haste, now: number): Vacating {
   const { moving, staying } = sortTasks(tx, nodeId, now);
-  const isFirst = mark(tx, nodeId, staying, now);
-  const obstacles: string[] = [];
+  // An earlier attempt may have left failures.
+  if (mark(tx, nodeId, staying, now)) callOff(tx, tx.tasksByNode(nodeId), shutdown);
+  const failed = tx.tasksByNode(nodeId).filter((task) => failureOf(task) !== undefined);
+  const obstacles = failed.flatMap((task) => failureOf(task) ?? []);
   for (const [service, tasks] of moving) {
-    // An earlier attempt may have left its update paused. The first step tries again.
-    const hasFailed = !isFirst && !isUpdating(service) && tasks.some((task) => isDisplaced(service, task));
-    const obstacle = hasFailed ? failureOf(service) : obstacleOf(tx, service);
-    if (haste === 'now' || (haste === 'soon' && obstacle)) replaceAtOnce(tx, service, tasks, now);
-    else if (obstacle) obstacles.push(obstacle);
-    else displace(tx, service, tasks, now);
+    const obstacle = obstacleOf(tx, service);
+    const isStuck = obstacle !== undefined || failed.some(({ serviceId }) => serviceId === service.id);
+    if (obstacle) obstacles.push(obstacle);
+    if (haste === 'now' || (haste === 'soon' && isStuck)) {
+      // A task that has a successor already serves as long as it can.
+      for (const task of tasks) if (!tx.isFull && !successorOf(tx, task)) replaceNow(tx, [task], urgentShutdown, now);
+    } else if (!isStuck) enqueue(tx, service, tasks, shutdown, now);
   }
+  const movingIds = new Set([...moving.values()].flat().map(({ id }) => id));
   const Moving = tx.tasksByNode(nodeId).flatMap((task) => {
     const service = tx.get('service', task.serviceId);
-    if (!service) return [];
-    const isHere = isWanted(task) && [...moving.values()].some((tasks) => tasks.some(({ id }) => id === task.id));
-    const isLeaving = !isWanted(task) && (isOnNode(task) || isDisplaced(service, task)) && isReplicated(service);
-    if (!isHere && !isLeaving) return [];
-    const slot = nameOfSlot(task);
-    const wait = arrivalOf(tx, slot, nodeId, now - startMs);
-    // An earlier move of a slot that has returned.
-    if (!isHere && !isOnNode(task) && (!wait || successorOf(tx, task)?.nodeId === nodeId)) return [];
-    if (wait && isDisplaced(service, task) && !isUpdating(service) && !isHere) obstacles.push(failureOf(service));
-    else if (wait?.patienceMs === 0 && isDisplaced(service, task)) obstacles.push(wait.message);
-    const why = isUpdating(service) ? service.updateStatus?.message : undefined;
-    const Message = (wait?.patienceMs ?? startMs) < startMs ? (wait?.message ?? '') : (why ?? '');
-    return [{ ...slot, Pauses: pausesService(tx, service), Message }];
+    const isHere = isWanted(task) ? movingIds.has(task.id) : isOnNode(task);
+    if (service?.spec?.mode.case !== 'replicated' || !(isHere || hasJustLeft(task, now))) return [];
+    const wait = arrivalOf(tx, nameOfSlot(task), nodeId, now);
+    // A planned reboot has the time to watch the successor.
+    if (!isHere && !wait && !(haste === 'careful' && isQueued(task))) return [];
+    return [{ ...nameOfSlot(task), Pauses: pausesService(tx, service), Message: wait?.message ?? '' }];
   });
   return { Moving, Staying: staying.map(viewOf), Obstacles: [...new Set(obstacles)] };
 }
 
-const isReplicated = ({ spec }: Service): boolean => spec?.mode.case === 'replicated';
-const failureOf = (service: Service): string => `service ${serviceName(service)}: ${service.updateStatus?.message}`;
-
-/** Joins another displacement, as of a second host that shuts down. An update of the spec replaces the tasks by itself, or ends first. */
-function displace(tx: WriteTransaction, service: Service, tasks: readonly Task[], now: number): void {
-  if (isUpdating(service) && (service.displacedTasks.length === 0 || tasks.every((task) => isDisplaced(service, task))))
-    return;
-  const earlier = isUpdating(service) ? service.displacedTasks.flatMap((id) => tx.get('task', id) ?? []) : [];
-  displaceTasks(tx, service, [...new Set([...earlier, ...tasks])], 'moving tasks off a host that shuts down', now);
-}
-
-/** Each successor starts when its predecessor has stopped. A task that has a successor already serves as long as it can. */
-function replaceAtOnce(tx: WriteTransaction, service: Service, tasks: readonly Task[], now: number): void {
-  for (const task of tasks) {
-    if (tx.isFull || successorOf(tx, task)) continue;
-    setDesiredState(tx, task.id, TaskState.SHUTDOWN);
-    const template = templateOf(service, task, isUnfinished(service));
-    createTask(tx, { service: template, slot: task.slot, nodeId: '', start: 'held', now });
-  }
+function hasJustLeft(task: Task, now: number): boolean {
+  const { cause, sinceMs = 0 } = task.replacement ?? {};
+  return !isWanted(task) && (isQueued(task) || (cause?.name === urgentShutdown.name && now - sinceMs < vacateMs));
 }
 
 /** @returns whether the node had no mark. */
@@ -161,10 +143,9 @@ export const hasLapsed = ({ status }: Node, now: number): boolean =>
   !!status?.vacatedUntilMs && Math.abs(status.vacatedUntilMs - vacateMs - now) > vacateMs;
 
 /** The host stays: it gets tasks again, and keeps those that still serve there. */
-export function callOffVacating(tx: WriteTransaction, nodeId: string, now: number): void {
+export function callOffVacating(tx: WriteTransaction, nodeId: string): void {
   const node = tx.get('node', nodeId);
   if (!node?.status?.vacatedUntilMs) return;
   tx.update('node', { ...node, interruptedTasks: [], status: { ...node.status, vacatedUntilMs: 0 } });
-  const services = new Set(tx.tasksByNode(nodeId).map(({ serviceId }) => serviceId));
-  callOffHandover(tx, nodeId, [...services], now);
+  callOff(tx, tx.tasksByNode(nodeId), shutdown);
 }

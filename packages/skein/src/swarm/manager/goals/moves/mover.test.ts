@@ -1,4 +1,5 @@
 /** The expected values are from docs/guides/volumes.md, docs/reference/limits.md and ADR 0027. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
@@ -6,12 +7,13 @@ import { DurationSchema } from '@bufbuild/protobuf/wkt';
 import * as fc from 'fast-check';
 import { delay, hasCode } from '../../../../base/index.ts';
 import { VolumeMoveSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability as Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
 import { Mount_Type, MountSchema, TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
 import { isLong } from '../../../../base/testing.ts';
 import { claimsIn, isUnderWay, movesIn, newClaim, Phase, State, writeClaims, writeMove } from '../../data/claims.ts';
 import { setImage, TestCluster } from '../../testing/cluster.ts';
 import { MovingCluster, standalone } from '../../testing/moving-cluster.ts';
-import { type Change, containerOf, withVolumes } from '../../testing/volume-specs.ts';
+import { type Change, constrain, containerOf, withVolumes } from '../../testing/volume-specs.ts';
 
 const minute = 60_000;
 const database = (policy = 'wait', change?: Change) => withVolumes('db', ['data', 'log'], { policy, change });
@@ -288,11 +290,49 @@ for (const nodeId of ['n1', 'n2'])
     await cluster.pass(5 * minute - 10_000, 5_000);
     assert.deepEqual([cluster.move.phase, cluster.containers()], [Phase.COPY, nodeId === 'n1' ? [] : ['n1']]);
     await cluster.pass(20_000, 5_000);
-    assert.deepEqual([cluster.move.phase, cluster.move.error], [Phase.FAILED, `${nodeId} does not answer`]);
+    assert.deepEqual(
+      [cluster.move.phase, cluster.move.error],
+      [Phase.FAILED, nodeId === 'n1' ? 'n1 does not answer' : 'host-n2 is down'],
+    );
     boot();
     await released(cluster, 'n1');
     await cluster.until('the hidden directory is gone', () => cluster.nodes.get('n2').arrivals.size === 0);
   });
+
+const closings: Record<string, [(cluster: MovingCluster) => void, RegExp]> = {
+  'is drained': [
+    (cluster) =>
+      cluster.changeNode('n2', ({ spec }) => Object.assign(spec ?? {}, { availability: Availability.DRAIN })),
+    /n2 was drained/,
+  ],
+  'is paused': [
+    (cluster) =>
+      cluster.changeNode('n2', ({ spec }) => Object.assign(spec ?? {}, { availability: Availability.PAUSE })),
+    /n2 was paused/,
+  ],
+  'is excluded by a new constraint': [
+    (cluster) => update(cluster, constrain('node.id!=n2')),
+    /n2 no longer fits.*constraints/,
+  ],
+};
+for (const [what, [close, error]] of Object.entries(closings))
+  for (const phase of [Phase.COPY, Phase.STOP])
+    test(`the database stays if the target ${what} in the phase ${Phase[phase]}`, async () => {
+      await using cluster = await MovingCluster.with(database());
+      const [before] = cluster.running();
+      await cluster.startMove('n2');
+      await reach(cluster, phase, 5);
+      close(cluster);
+      await reach(cluster, Phase.FAILED, 2_000);
+      await cluster.until('the database runs', () => cluster.containers().length > 0);
+      assert.match(cluster.move.error, error);
+      assert.deepEqual([cluster.containers(), cluster.validOn('data')], [['n1'], ['n1']]);
+      assert.equal(
+        cluster.running()[0]?.id === before?.id,
+        phase === Phase.COPY,
+        'only a stop that had begun replaces it',
+      );
+    });
 
 test('a round that succeeds starts the five minutes again', async () => {
   await using cluster = await MovingCluster.with(database());

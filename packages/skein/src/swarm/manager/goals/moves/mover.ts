@@ -22,14 +22,14 @@ import {
   writeMove,
 } from '../../data/claims.ts';
 import { groupOf, rehomeAll, tasksElsewhere, tasksUsing } from '../../data/groups.ts';
+import { nameOfSlot } from '../../data/slots.ts';
 import type { Survey } from '../../data/survey.ts';
 import type { LoopContext } from '../../model/loop.ts';
-import { isWanted } from '../../model/tasks.ts';
+import { isWanted, stopTimeoutMs } from '../../model/tasks.ts';
 import type { Successors } from '../../replacement/index.ts';
-import { stopTimeoutMs } from '../index.ts';
-import { nameOfSlot } from './plan.ts';
 import { needsAnotherRound, percentOf } from './rounds.ts';
 import { replaceTasks } from './stop.ts';
+import { requireFittingTarget } from './target.ts';
 import { type Tidying, tidyUp } from './tidy-up.ts';
 
 const retryMs = 1_000;
@@ -37,8 +37,6 @@ const retryMs = 1_000;
 const patienceMs = 5 * 60_000;
 const maximumStops = 3;
 const stopPollMs = 50;
-/** For tasks with the default grace period. */
-const leastStopMs = 60_000;
 /** How long a move waits for the runs of jobs, which a stop would cut short. */
 const jobsMs = 60 * 60_000;
 const jobPollMs = 250;
@@ -159,7 +157,7 @@ export class Mover implements Disposable {
       // A service may have got another image during the copy.
       await this.#untilImagesArrive(move, signal);
       this.#change(move.id, (stored, tx) => {
-        requireValidSource(tx, stored);
+        this.#requireSense(tx, stored);
         if (runningJob(tx, move)) return {};
         replaceTasks(tx, tasksUsing(tx, move.from, move.volumes), clock.date());
         return { phase: Phase.STOP, stops: stored.stops + 1, error: '' };
@@ -168,7 +166,7 @@ export class Mover implements Disposable {
       await this.#untilStopped(move, signal);
       await this.#copy(move, true, signal);
       this.#change(move.id, (stored, tx) => {
-        requireValidSource(tx, stored);
+        this.#requireSense(tx, stored);
         const replaced = this.#replaced(tx, stored);
         rehomeAll(tx, move, State.MOVED);
         return { phase: Phase.INSTALL, replaced };
@@ -201,7 +199,7 @@ export class Mover implements Disposable {
     const { id, from, to, generation } = move;
     const volumes = copiedBy(move);
     const order = this.#context.store.view((tx) => {
-      if (move.phase !== Phase.INSTALL) requireValidSource(tx, move);
+      if (move.phase !== Phase.INSTALL) this.#requireSense(tx, move);
       const successor = { how: 'moved', nodeId: to, node: nodeName(tx, to), generation } as const;
       const expected = volumes.map((volume) => expectedOfSource(tx, volume, from));
       return { replace: this.#replaced(tx, move), ...(generation > 0 && { successor, expected }) };
@@ -218,6 +216,11 @@ export class Mover implements Disposable {
     progress(0);
     await this.#nodes.copy({ move: id, volumes, from, to, isLast, ...order }, signal, progress);
     running.finished = number;
+  }
+
+  #requireSense(tx: ReadTransaction, move: VolumeMove): void {
+    requireValidSource(tx, move);
+    requireFittingTarget(tx, move, this.#context.clock.date());
   }
 
   #replaced(tx: ReadTransaction, move: VolumeMove): string[] {
@@ -264,7 +267,7 @@ export class Mover implements Disposable {
   async #untilStopped({ from, volumes }: VolumeMove, signal: AbortSignal): Promise<void> {
     const { store, clock } = this.#context;
     const using = () => store.view((tx) => tasksUsing(tx, from, volumes));
-    const deadline = clock.elapsed() + Math.max(leastStopMs, ...using().map(stopTimeoutMs));
+    const deadline = clock.elapsed() + Math.max(0, ...using().map(stopTimeoutMs));
     for (let [task] = using(); task; [task] = using()) {
       const isDown = store.view((tx) => tx.get('node', from)?.status?.state === NodeStatus_State.DOWN);
       if (isDown || clock.elapsed() > deadline) throw new SkeinError('Unavailable', `task ${task.id} has not stopped`);

@@ -1,7 +1,8 @@
 /** Finds what stands in the way of a move before anything is copied, and plans the moves of a drain. */
-import type { DrainPlan, SlotName } from '../../../../base/engine-api/index.ts';
+
+import type { DrainPlan } from '../../../../base/engine-api/index.ts';
 import { hasFeature } from '../../../../base/index.ts';
-import type { Task, VolumeClaim } from '../../../../base/swarmkit/gen/objects_pb.js';
+import type { VolumeClaim } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { humanSize } from '../../../../base/text/size.ts';
 import type { Inventory, NodeVolume } from '../../../rpc/index.ts';
 import type { ReadTransaction } from '../../../store/index.ts';
@@ -28,6 +29,7 @@ import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, 
 import { disagreementOf } from '../../data/disagreement.ts';
 import { type Group, groupOf } from '../../data/groups.ts';
 import { rollCallObstacle } from '../../data/roll-call.ts';
+import { nameOfSlot } from '../../data/slots.ts';
 import { placedOn } from '../../data/users.ts';
 import { isOnNode, isWanted } from '../../model/tasks.ts';
 import type { NodeLoad } from '../../placement/node-load.ts';
@@ -280,9 +282,3 @@ const targetObstacle = decision<Target, string>(
   ({ volume, name }) =>
     `${name} has another volume ${volume}, which the move would replace: compare them in "skein volume ls --cluster". If that one has the data, use it with "skein volume assign ${volume} ${name}". If nobody needs it, remove it with "skein volume rm --node ${name} ${volume}"`,
 );
-
-export const nameOfSlot = ({ serviceId, serviceAnnotations, slot }: Task): SlotName => ({
-  Name: slotName({ service: serviceAnnotations?.name ?? '', slot }),
-  ServiceID: serviceId,
-  Slot: Number(slot),
-});

@@ -1,11 +1,12 @@
 /** Finds the tasks for which the scheduler knows a better node. */
+
 import type { Service, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../../store/index.ts';
 import { hasData } from '../../data/data.ts';
-import { isWanted, stateOf } from '../../model/tasks.ts';
+import { isUpdating, isWanted, stateOf } from '../../model/tasks.ts';
 import type { Simulation } from '../../placement/simulation.ts';
-import { isBehind, isUpdating } from '../../replacement/displace.ts';
+import { isBehind } from '../../replacement/queue.ts';
 
 /** Also moves the tasks in the simulation. @param taskId limits the choice to one task. */
 export function planMoves(

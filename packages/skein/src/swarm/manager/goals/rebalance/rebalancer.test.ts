@@ -54,7 +54,7 @@ test('the first move that fails ends the rebalancing, and the next one can begin
   cluster.run(20_000, 500);
   assert.match(
     cluster.control.rebalanceProgress().Error,
-    /^cannot move \w\.\d: update paused.* have not moved: \w\.\d$/,
+    /^cannot move \w\.\d: the successor .* has failed.* have not moved: \w\.\d$/,
   );
   assert.equal(cluster.running().length, 3);
   cluster.behaviour = () => TaskState.RUNNING;
@@ -69,6 +69,6 @@ test('a successor that never starts is given up, and the old task stays', async 
   cluster.behaviour = () => undefined;
   cluster.control.rebalance([], false);
   cluster.run(startMs + 60_000, 30_000);
-  assert.match(cluster.control.rebalanceProgress().Error, /its successor does not run after 15 minutes/);
+  assert.match(cluster.control.rebalanceProgress().Error, /has not started yet, after 15 minutes/);
   assert.deepEqual([cluster.running().length, cluster.tasks().filter(isWanted).length], [2, 2]);
 });

@@ -1,15 +1,21 @@
 import { create } from '@bufbuild/protobuf';
-import { durationMs } from '@bufbuild/protobuf/wkt';
 import { type RebalanceQueue, RebalanceQueueSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
 import type { LoopContext, LoopTask } from '../../model/loop.ts';
+import { defineCause, isQueued, Pace } from '../../model/replacement.ts';
+import { isUpdating } from '../../model/tasks.ts';
 import { Simulation } from '../../placement/simulation.ts';
 import { startMs } from '../../replacement/arrival.ts';
-import { displaceTasks, isUpdating } from '../../replacement/displace.ts';
-import { callOffHandover } from '../drain/index.ts';
+import { enqueue, failureOf } from '../../replacement/queue.ts';
 import { planMoves } from './plan.ts';
 
-export const rebalancingMessage = 'rebalancing in progress';
+export const rebalancing = defineCause({
+  name: 'rebalancing',
+  rank: 10,
+  pace: Pace.QUEUE,
+  prepares: true,
+  leaves: true,
+});
 
 export const queueOf = (tx: ReadTransaction): RebalanceQueue =>
   tx.list('cluster')[0]?.rebalancing ?? create(RebalanceQueueSchema);
@@ -32,7 +38,9 @@ export class Rebalancer implements LoopTask {
   }
 
   notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table }) => table === 'cluster' || table === 'service') && this.#hasMoves();
+    return (
+      events.some(({ table }) => table === 'cluster' || table === 'service' || table === 'task') && this.#hasMoves()
+    );
   }
 
   run(): number | undefined {
@@ -45,7 +53,7 @@ export class Rebalancer implements LoopTask {
   }
 }
 
-/** Each change of the queue leads to another step. @returns when the present move is given up. */
+/** Each change of the queue leads to another step. @returns when to look again. */
 function step(tx: WriteTransaction, now: number): number | undefined {
   const { moves, begunMs } = queueOf(tx);
   const [move, ...later] = moves;
@@ -61,14 +69,13 @@ function step(tx: WriteTransaction, now: number): number | undefined {
     const { tasks, obstacle } = planMoves(tx, new Simulation(tx, now), service, move.taskId);
     if (obstacle) return fail(obstacle);
     if (tasks.length === 0) return proceed();
-    displaceTasks(tx, service, tasks, rebalancingMessage, now);
+    enqueue(tx, service, tasks, rebalancing, now);
     return void storeQueue(tx, { moves, begunMs: now });
   }
-  const message = service.updateStatus?.message ?? '';
-  if (!isUpdating(service)) return service.displacedTasks.includes(move.taskId) ? fail(message) : proceed();
-  const { delay, monitor } = service.spec?.update ?? {};
-  const deadline = begunMs + startMs + (delay ? durationMs(delay) : 0) + (monitor ? durationMs(monitor) : 0);
-  if (now < deadline) return deadline;
-  callOffHandover(tx, tx.get('task', move.taskId)?.nodeId ?? '', [service.id], now);
-  return fail(`its successor does not run after ${Math.round((now - begunMs) / 60_000)} minutes (${message})`);
+  const task = tx.get('task', move.taskId);
+  const failure = task && failureOf(task);
+  if (failure !== undefined) return fail(failure);
+  // The queue has its own limits. An update that has overtaken the move has none.
+  if (task && isQueued(task)) return undefined;
+  return isUpdating(service) && now < begunMs + startMs ? begunMs + startMs : proceed();
 }
