@@ -1,7 +1,9 @@
 /** `npm run simulate`. docs/internals/simulation.md has the flags. */
 import { randomInt } from 'node:crypto';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { refuse } from '../../scripts/test/command.ts';
+import { fixedSeedsFile, fixSeed, readFixedSeeds } from '../../scripts/test/fixed-seeds.ts';
 import { plant } from './planted-faults.ts';
 import type { Plan } from './scenario.ts';
 import { Verdicts } from './verdicts.ts';
@@ -21,6 +23,10 @@ const seeds = (values.seed ?? [String(randomInt(10 ** 8))]).map((text) =>
   /^\d{1,9}$/.test(text) ? Number(text) : refuse(`--seed is "${text}": use a whole number of up to nine digits`),
 );
 if (!(Number(values.minutes ?? 1) > 0)) refuse(`--minutes is "${values.minutes}": use a number above 0`);
+const isSearch = values.minutes !== undefined;
+const [root, player] = [join(import.meta.dirname, '../..'), 'e2e/simulation/main.ts'];
+/** The latest first. With `--seed`, a search continues an earlier one. */
+const failedSeeds = isSearch && !values.seed ? (readFixedSeeds(root)[player] ?? []).toReversed() : [];
 
 if (values.plant !== undefined) plant(values.plant);
 // In this order: the product has to find the models.
@@ -36,13 +42,13 @@ function* wanted(): Generator<{ name: string; seed: number; plan?: Plan }> {
         seed: 1,
         plan: stories[name] ?? refuse(`--story is "${name}": use one of ${Object.keys(stories).join(', ')}`),
       };
-  else for (const seed of seeds) yield { name: `seed ${seed}`, seed };
-  const end = Number(values.minutes ?? 0) * 60_000;
+  else for (const seed of [...failedSeeds, ...seeds]) yield { name: `seed ${seed}`, seed };
+  const end = performance.now() + Number(values.minutes ?? 0) * 60_000;
   for (let seed = Math.max(...seeds) + 1; performance.now() < end; seed++) yield { name: `seed ${seed}`, seed };
 }
 
 // A search that crashes can be repeated, too.
-if (values.minutes !== undefined) console.log(`the search begins with seed ${seeds[0]}`);
+if (isSearch) console.log(`the search replays ${failedSeeds.length} seeds, and then begins with seed ${seeds[0]}`);
 const [counts, verdicts] = [new Map<string, number>(), new Verdicts()];
 let [runs, failures, longestRestMs] = [0, 0, 0];
 for (const { name, seed, plan } of wanted()) {
@@ -56,11 +62,14 @@ for (const { name, seed, plan } of wanted()) {
   if (values.verbose || values.debug) console.log(textOf(result.lines));
   else if (failure && !values['keep-going']) console.log(reportOf(result));
   if (failure) console.log(`${name} breaks the rule "${failure.rule}": ${failure.text}`);
-  else if (values.minutes === undefined) console.log(`${name} keeps all rules; its history has the digest ${digest}`);
+  else if (!isSearch) console.log(`${name} keeps all rules; its history has the digest ${digest}`);
+  if (failure && isSearch && plan === undefined && values.plant === undefined) {
+    fixSeed(root, player, seed);
+    console.log(`later searches begin with it: commit ${fixedSeedsFile}`);
+  }
   if (failure && !values['keep-going']) break;
 }
 
-const isSearch = values.minutes !== undefined;
 // A search that has ended early has a better reason to fail.
 const complaints = isSearch && failures === 0 ? verdicts.complaints() : [];
 if (isSearch) {

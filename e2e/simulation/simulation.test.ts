@@ -31,7 +31,7 @@ test('the faults that the search has found stay fixed', () => {
 });
 
 test('a search without faults prints its counts, and fails because some rules have judged nothing', () => {
-  const printed = simulate(['--seed', '8', '--minutes', '0.001'], 1);
+  const printed = simulate(['--seed', '8', '--minutes', '1e-9'], 1);
   assert.match(printed, /^ +[1-9]\d* +0 {2}a command succeeds$/m);
   assert.match(printed, /^the rule "tasks leave a dead host" has judged nothing/m);
   assert.match(printed, /^1 runs, 0 failed/m);

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import crypto from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { fixSeed, readFixedSeeds } from '../../../../../../scripts/test/fixed-seeds.ts';
 import { seededRandom } from '../../../../../gossip/src/simulation/seeded-random.ts';
 import { isLong, testSeed } from '../../../base/testing.ts';
 import { setImage } from '../testing/cluster.ts';
@@ -19,7 +21,8 @@ const histories = isLong ? 10_000 : 100;
 /** Together, these reach every case, of which some occur once in thousands of histories. After a change, look for others. */
 const rareSeeds = [10, 24, 152, 183, 209, 389, 445, 454, 754, 765, 820, 2154, 2228, 3131, 6039, 40811];
 
-const fixedSeeds = [
+/** Each was chosen for one situation. */
+const chosenSeeds = [
   // The user assigns a copy for which another slot still waits, and the slot with `follow` has to take it.
   1773,
   // A backup has a claim without an identity, and another slot's copy is in its place by the restore.
@@ -29,6 +32,10 @@ const fixedSeeds = [
   // A job with `follow` has a constraint that keeps it from the data.
   325,
 ];
+
+const root = join(import.meta.dirname, '../../../../../..');
+/** The runner knows only the first seed of a search, so the one that fails is kept under this name. */
+const player = 'packages/skein/src/swarm/manager/testing/volume-model/history.ts';
 
 /** Histories reach the cases of these two stories less than once in ten thousand. */
 async function moveToMissingCopy(): Promise<void> {
@@ -60,6 +67,7 @@ async function play(seed: number, tally: Tally): Promise<void> {
   try {
     await History.play((count) => Math.floor(random.next() * count), tally);
   } catch (error) {
+    if (isLong) fixSeed(root, player, seed);
     assert.fail(`SKEIN_SEED=${seed}: ${(error as Error).message}`);
   } finally {
     Object.assign(crypto, { randomBytes });
@@ -77,8 +85,9 @@ test(`${histories} histories keep the rules, and each case of the decisions runs
       .filter(([question]) => question !== writersQuestion)
       .flatMap(([question, counts]) => [...counts].map(([name, count]) => [`${question} ${name}`, count] as const));
   for (const seed of [
+    ...(readFixedSeeds(root)[player] ?? []),
     ...rareSeeds,
-    ...fixedSeeds,
+    ...chosenSeeds,
     ...Array.from({ length: histories }, (_, index) => testSeed() + index),
   ]) {
     await play(seed, tally);
