@@ -5,13 +5,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isLong } from '../../../packages/skein/src/base/testing.ts';
 import { writeApplicationImages } from '../../faults/application/images.ts';
-import { type Cluster, eventually } from '../../support/cluster.ts';
+import { type Cluster, eventually, type Outcome } from '../../support/cluster.ts';
 import { composeDirectory } from '../../support/compose.ts';
 import { part } from '../parts.ts';
 
 /** Together, they have dependencies, health checks, jobs, one-off commands, IPv6, volumes and secrets. */
 const usualStacks = ['gateway', 'jobs', 'vault'];
 const checkTimeoutMs = 120_000;
+/** Ten stacks start at once. */
+const scriptTimeoutMs = 300_000;
 
 /** A shell script on the host, and what it prints at last. It is repeated until then. */
 type Check = readonly [script: string, prints: RegExp];
@@ -149,7 +151,9 @@ class Stack {
     return stdout;
   }
 
-  async #run(script: string): Promise<{ stdout: string; stderr: string; exitCode: number }> {
-    return await this.#cluster.start('node1', ['env', ...this.#environment, 'sh', '-c', script]).finished;
+  #run(script: string): Promise<Outcome> {
+    return this.#cluster.runAsync('node1', ['env', ...this.#environment, 'sh', '-c', script], {
+      timeoutMs: scriptTimeoutMs,
+    });
   }
 }

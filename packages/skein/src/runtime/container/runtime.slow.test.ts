@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { closeSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
 import { hostname, tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type EngineEvent, EventBus, newHexId, silentLogger, unlessAborted } from '../../base/index.ts';
@@ -184,6 +184,16 @@ describe('container runtime', { timeout: 600_000 }, () => {
       actions.filter((action) => !action.startsWith('exec')),
       ['create', 'start', 'kill', 'die', 'stop', 'destroy'],
     );
+  });
+
+  test('a removal that fails ends the wait for it', async () => {
+    const id = await create(['true']);
+    const busy = join(dirname((await runtime.inspect(id)).LogPath), 'busy');
+    execFileSync('mount', ['--mkdir', '-t', 'tmpfs', 'none', busy]);
+    const waiting = runtime.wait(id, 'removed', AbortSignal.timeout(30_000));
+    await assert.rejects(runtime.remove(id, { force: true }), /EBUSY/).finally(() => execFileSync('umount', [busy]));
+    assert.match((await waiting).error, /^cannot remove the container: EBUSY/);
+    await runtime.remove(id, { force: true });
   });
 
   test('follows Docker’s rules for command, environment, user, workdir and the files in /etc', async () => {

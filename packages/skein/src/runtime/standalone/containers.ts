@@ -369,21 +369,23 @@ class Containers implements StandaloneContainers {
     const id = record.containerId;
     const { runtime } = this.#options;
     const container = await runtime.inspect(id).catch(() => undefined);
+    let removes = false;
     try {
       if (this.#register.find(id) === undefined || container?.State.Running) return;
       if (container?.State.Restarting) {
         const ranMs = Date.parse(container.State.FinishedAt) - Date.parse(container.State.StartedAt);
         return await this.#restarter.schedule(record, container.RestartCount, ranMs);
       }
+      removes = container?.given.hostConfig.AutoRemove === true;
       await this.#networking.down(record);
     } finally {
       this.#exits.get(id)?.resolve();
       this.#exits.delete(id);
+      removes &&= !this.#kept.has(id);
+      // Its client waits for this, also if the network stays. The record then stays too, for the next daemon.
+      if (removes) await runtime.remove(id, { force: true, volumes: true }).catch(ifCode('NotFound'));
     }
-    if (!container?.given.hostConfig.AutoRemove || this.#kept.has(id)) return;
-    // A client may have removed it as well.
-    await runtime.remove(id, { force: true, volumes: true }).catch(ifCode('NotFound'));
-    this.#forget(record);
+    if (removes) this.#forget(record);
   }
 
   /** Ends a container for its user: by `action`, or by calling off the restart that it waits for. */

@@ -37,14 +37,16 @@ export class Starter {
       announce('connect', record);
       await runtime.start(id);
     } catch (error) {
-      await networking.down(record);
-      if (isConnected) announce('disconnect', record);
-      else await runtime.startFailed(id, errorText(error));
-      // As in dockerd: a client that waits for the removal of such a container would wait forever.
-      if (container.given.hostConfig.AutoRemove) {
-        await runtime.remove(id, { force: true, volumes: true });
-        this.#parts.forget(record);
+      const { AutoRemove } = container.given.hostConfig;
+      try {
+        await networking.down(record);
+        if (isConnected) announce('disconnect', record);
+        else await runtime.startFailed(id, errorText(error));
+      } finally {
+        // As in dockerd: a client that waits for the removal of such a container would wait forever.
+        if (AutoRemove) await runtime.remove(id, { force: true, volumes: true });
       }
+      if (AutoRemove) this.#parts.forget(record);
       throw error;
     }
     network.publish(id);

@@ -98,7 +98,8 @@ export async function attachTo(
     }),
   });
   if (end === 'detached') return end;
-  const code = parseAnswer<ContainerExit>(await exit)?.StatusCode;
+  const { StatusCode: code, Error: failure } = parseAnswer<ContainerExit>(await exit) ?? {};
+  if (failure?.Message) throw new CommandError(failure.Message);
   if (typeof code !== 'number') throw new CommandError(`no exit code has arrived: see skein inspect ${name}`);
   if (code !== 0) throw new SilentExit(code);
   return end;

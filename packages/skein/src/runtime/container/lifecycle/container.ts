@@ -541,21 +541,28 @@ export class Container {
         await this.#mustEnd();
       } else if (this.state.Restarting && !force) throw this.#cannotRemove();
       await this.#ended;
-      await this.#streams.sendLastLines();
-      await this.#streams.closeLog();
-      this.record.phase = 'removing';
-      // Saved before the removal starts: the next daemon may have to finish it.
-      if (!volumes) this.record.anonymousVolumes = [];
-      await this.#save({ Status: 'removing' }).catch((error: unknown) => {
-        // The removal makes room. Only if the daemon dies now, the next one finds a container without its files.
-        if (!isDiskFull(errorText(error))) throw error;
+      await this.#discard(volumes, release).catch((error: unknown) => {
+        this.#waiters.removalFailed(this.state.ExitCode, `cannot remove the container: ${errorText(error)}`);
+        throw error;
       });
-      await release();
       this.#removed = true;
       this.#streams.endEarlyClients();
       this.publish('destroy');
       this.#waiters.removed(this.state.ExitCode);
     });
+  }
+
+  async #discard(volumes: boolean, release: () => Promise<void>): Promise<void> {
+    await this.#streams.sendLastLines();
+    await this.#streams.closeLog();
+    this.record.phase = 'removing';
+    // Saved before the removal starts: the next daemon may have to finish it.
+    if (!volumes) this.record.anonymousVolumes = [];
+    await this.#save({ Status: 'removing' }).catch((error: unknown) => {
+      // The removal makes room. Only if the daemon dies now, the next one finds a container without its files.
+      if (!isDiskFull(errorText(error))) throw error;
+    });
+    await release();
   }
 
   #cannotRemove(): SkeinError {

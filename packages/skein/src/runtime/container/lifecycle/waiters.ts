@@ -19,6 +19,11 @@ export class Waiters {
     this.#emitter.emit('exited', { exitCode, error: '' });
   }
 
+  /** As in dockerd, this ends the wait for the removal: nobody may try again. */
+  removalFailed(exitCode: number, error: string): void {
+    this.#emitter.emit('removed', { exitCode, error });
+  }
+
   removed(exitCode: number): void {
     this.#emitter.emit('removed', { exitCode, error: '' });
     this.#emitter.emit('exited', { exitCode, error: '' });
