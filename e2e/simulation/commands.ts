@@ -17,7 +17,12 @@ import {
   NodeRole,
   UpdateStatus_UpdateState,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
-import { currentPath, runningChange } from '../../packages/skein/src/swarm/manager/members/data-path/paths.ts';
+import { movesIn } from '../../packages/skein/src/swarm/manager/data/claims.ts';
+import {
+  currentPath,
+  lastChange,
+  runningChange,
+} from '../../packages/skein/src/swarm/manager/members/data-path/paths.ts';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import { cache, missingImage, specOf, volume } from './application.ts';
 import type { Host } from './host.ts';
@@ -163,9 +168,9 @@ export class Commands extends User {
     const copies = (): Host[] => world.hosts.filter(({ kernel }) => kernel.volumes.volumes.has(volume));
     let [target, id]: [Host | undefined, string | undefined] = [undefined, undefined];
     const excuse: Excuse = (withinMs) => {
-      const isMoving = this.#cluster?.volumeMoves.some(
-        (move) => move.to !== target?.nodeId && move.phase < VolumeMove_Phase.DONE,
-      );
+      const isMoving = this.world
+        .read(movesIn)
+        ?.some((move) => move.to !== target?.nodeId && move.phase < VolumeMove_Phase.DONE);
       if (isMoving || target?.troubledMs(withinMs, 'drained')) return conflict;
       return needs(target, ...copies())(withinMs) || this.#awaitsLeader(withinMs);
     };
@@ -180,7 +185,7 @@ export class Commands extends User {
       id = (await this.ask(`volume move ${volume} ${host.name}`, request, excuse))?.result;
     });
     const wrong = (): Finding => {
-      const move = this.#cluster?.volumeMoves.find((each) => each.id === id);
+      const move = this.world.read(movesIn)?.find((each) => each.id === id);
       return move?.phase !== VolumeMove_Phase.DONE && `the move is in phase ${move?.phase}: ${move?.error}`;
     };
     if (id) await this.expect(wrong, 40_000, excuse);
@@ -196,13 +201,13 @@ export class Commands extends User {
       return control.changeNetwork({ ...path, addressPools: [] });
     };
     const outcome = await this.ask(`swarm update --data-path ${pathValue(path)}`, request, (withinMs) => {
-      const cluster = this.#cluster;
-      const isChanging = cluster && runningChange(cluster) && pathValue(cluster.dataPathChange?.to) !== pathValue(path);
+      const change = world.read(runningChange);
+      const isChanging = change && pathValue(change.to) !== pathValue(path);
 
       return isChanging ? conflict : needs(...world.hosts)(withinMs) || this.#awaitsLeader(withinMs);
     });
     const wrong = (): Finding => {
-      const { id, phase = 0 } = this.#cluster?.dataPathChange ?? {};
+      const { id, phase = 0 } = world.read(lastChange) ?? {};
       const isDone = phase === DataPathChange_Phase.DONE || (id !== undefined && id !== outcome?.result);
       return !isDone && `the change of the data path is in the phase ${DataPathChange_Phase[phase]}`;
     };
@@ -229,7 +234,7 @@ export class Commands extends User {
 
   #mayLeave({ nodeId, manager, kernel }: Host): boolean {
     const isWorker = this.world.read((tx) => tx.get('node', nodeId)?.spec?.desiredRole) === NodeRole.WORKER;
-    const isTarget = this.#cluster?.volumeMoves.some(({ to }) => to === nodeId);
+    const isTarget = this.world.read(movesIn)?.some(({ to }) => to === nodeId);
     return isWorker && !isTarget && !manager && !kernel.volumes.volumes.has(volume);
   }
 
@@ -239,7 +244,7 @@ export class Commands extends User {
     const role = world.dice.chance(0.3) ? 'manager' : 'worker';
     const isInTheWay = (): Finding => {
       const cluster = this.#cluster;
-      return (this.#isRotating || cluster?.rootCa?.rootRotation || (cluster && runningChange(cluster))) && conflict;
+      return (this.#isRotating || cluster?.rootCa?.rootRotation || world.read(runningChange)) && conflict;
     };
     // A join that has failed may still have made a manager. Its forced leave can cost the quorum, as in Docker.
     for (let hasJoined = false, mayVote = false; !hasJoined; mayVote = role === 'manager') {

@@ -75,19 +75,6 @@ test('a swarm that began with 0.3.0 and went through 0.5.0 answers as a new one'
     assert.match(await script(cluster, 'node1', deployShop('skein stack deploy')), /Service shop_db is up to date/);
     assert.deepEqual(await containers(), before);
   });
-  await context.test('after a step back, 0.5.0 has the same defaults, and a choice stays', async () => {
-    for (const host of hosts) await change(cluster, host, '0.5.0');
-    const earlier = await script(
-      cluster,
-      'node1',
-      'skein info; skein swarm update --volumes follow',
-      releaseBinary('0.5.0'),
-    );
-    assert.match(earlier, /volumes: wait\n.*image-first: on\n/s);
-    for (const host of hosts) await change(cluster, host, 'current');
-    assert.match(await script(cluster, 'node1', 'skein info'), /volumes: follow\n/);
-    assert.deepEqual(await containers(), before);
-  });
 });
 
 test('a swarm that came from dockerd answers as a new one', async (context) => {

@@ -1,10 +1,10 @@
-/** Two managers of 0.5.0 are upgraded, and one goes back. Connections stay open, and a project keeps its images and data. */
+/** Two managers of 0.5.0 are upgraded, and one goes back as a worker. Connections stay open, and a project keeps its images and data. */
 import { test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
-import { commandOf, patienceMs, shell } from '../support/upgrade.ts';
+import { changeVersion, commandOf, patienceMs, shell } from '../support/upgrade.ts';
 import { Project, watchFacts } from '../support/upgrade-next.ts';
-import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
+import { assertServes, assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
 test('a swarm of 0.5.0 is upgraded', async (context) => {
   await using cluster = await Cluster.start('upgrade-sixth', 2, { skein: commandOf('0.5.0'), managers: 2 });
@@ -31,10 +31,14 @@ test('a swarm of 0.5.0 is upgraded', async (context) => {
     await eventually('it has gone', () => shell(cluster, 'node2', 'docker ps -qf name=^lasting') === '', patienceMs);
   });
 
+  if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
   await context.test('node1 goes back as the manual says', async () => {
-    await assertChanges('node1', '0.5.0');
+    shell(cluster, 'node2', 'docker node demote node1');
+    const role = "docker info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'";
+    await eventually('it is a worker', () => shell(cluster, 'node1', role) === 'active false', patienceMs);
+    await changeVersion(cluster, 'node1', '0.5.0');
     cluster.must('node1', 'nft delete table inet skein-members');
+    await assertServes(cluster, 'node1');
     project.assertHasData();
   });
-  if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
 });

@@ -159,9 +159,9 @@ export async function liveOnServers(
   const address = async (server: Server): Promise<string> =>
     (await server.run(`docker inspect -f '{{.NetworkSettings.Networks.net.IPAddress}}' ${web}`)).trim();
   const addresses = await Promise.all([address(first), address(second)]);
-  const changeVersion = async (file: string, options = ''): Promise<void> => {
+  const changeVersion = async (file: string, options = '', changed = servers): Promise<void> => {
     await Promise.all([first.run(ping(addresses[1])), second.run(ping(addresses[0]))]);
-    await both(install(file, options));
+    await Promise.all(changed.map((server) => server.run(install(file, options))));
     for (const output of await both(answeredPings)) {
       const answered = new Set(output.trim().split('\n'));
       assert.deepEqual(answered, new Set(Array.from(answered, (_, number) => `seq=${number}`)));
@@ -194,8 +194,9 @@ export async function liveOnServers(
   await untilRunning(first, names, pace);
   log('the socket survived the upgrade and a restart');
   if (pace.downgrades) {
-    await changeVersion('released.deb', '--allow-downgrades');
-    await changeVersion('skein.deb');
+    // Only the worker: the manager has converted its store.
+    await changeVersion('released.deb', '--allow-downgrades', [second]);
+    await changeVersion('skein.deb', '', [second]);
   }
 
   await second.run(request(pauseMs));

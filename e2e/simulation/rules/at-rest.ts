@@ -119,7 +119,7 @@ function* differences(world: World, tx: ReadTransaction): Generator<string> {
       if (host.knowsFormerAddressOf(manager)) yield `${host.name} knows a former address of ${manager.name}`;
   const [cluster] = tx.list('cluster');
   if (cluster?.rootCa?.rootRotation) yield 'the root is still being rotated';
-  if (cluster && runningChange(cluster)) yield 'the data path is still changing';
+  if (runningChange(tx)) yield 'the data path is still changing';
   for (const service of tx.list('service'))
     for (const text of ofService(world, tx, service)) yield `${service.spec?.annotations?.name} ${text}`;
   for (const host of world.hosts)

@@ -30,11 +30,11 @@ function* settingsIn(tx: ReadTransaction): Generator<[string, string[]]> {
     const rolledBack = updateStatus && !previousSpec ? [rolledBackValue(spec)] : [];
     yield [`service ${spec?.annotations?.name}`, [serviceValue(spec), ...rolledBack]];
   }
-  for (const { spec, dataPathChange, wireguard, vxlanUdpPort: port, volumeMoves } of tx.list('cluster')) {
+  for (const { spec, wireguard, vxlanUdpPort: port } of tx.list('cluster')) {
     yield ['autolock', [String(spec?.encryptionConfig?.autoLockManagers ?? false)]];
     yield ['rotation', [String(spec?.caConfig?.forceRotate)]];
-    yield ['data path', [pathValue(dataPathChange?.to), pathValue({ wireguard, port })]];
-    yield ['last move', volumeMoves.map(({ id }) => id)];
+    yield ['data path', [pathValue(tx.rows('dataPathChange')[0]?.to), pathValue({ wireguard, port })]];
+    yield ['last move', tx.rows('move').map(({ id }) => id)];
   }
 }
 

@@ -73,7 +73,7 @@ export class FakeControl {
       configureHttps: () => assert.fail('the fake has no proxy'),
       setWebhook: () => assert.fail('the fake sends no alarms'),
       requestCertificate: () => assert.fail('the fake has no proxy'),
-      grants: () => create(ClusterSchema),
+      grants: () => ({ grants: [], revokedNames: [], revokedKeys: [] }),
       grant: () => assert.fail('the fake keeps no grants'),
       revoke: () => assert.fail('the fake keeps no grants'),
       findNode: find('node'),

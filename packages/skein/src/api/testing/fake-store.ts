@@ -12,11 +12,12 @@ import {
   TaskSchema,
 } from '../../base/swarmkit/gen/objects_pb.js';
 import type { Control } from '../../swarm/manager/control/types.ts';
+import type { TableName } from '../../swarm/store/index.ts';
 
 export type Store = Control['store'];
 type Listener = Parameters<Store['watch']>[0];
 type Event = Parameters<Listener>[0][number];
-export type Table = Event['table'];
+export type Table = TableName;
 
 export const schemas = {
   cluster: ClusterSchema,
@@ -56,6 +57,7 @@ export class FakeStore {
         unassignedTasks: onlyForLoops,
         onNetwork: onlyForLoops,
         networksInUse: onlyForLoops,
+        rows: () => [],
       }),
     watch: (listener) => this.#watch(listener),
     watchSettled: (listener) => this.#watch(listener),

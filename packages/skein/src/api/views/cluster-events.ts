@@ -32,9 +32,8 @@ export function publishClusterEvents(engine: Engine): () => void {
         for (const event of events) {
           const message = clusterEvent(event);
           if (message !== undefined) engine.events.publish(message);
-          if (event.table === 'cluster')
-            for (const each of volumeEvents(event as StoreEvent<'cluster'>)) engine.events.publish(each);
         }
+        for (const each of store.view((tx) => volumeEvents(tx, events))) engine.events.publish(each);
       }) ?? (() => {});
   };
   follow();

@@ -53,6 +53,8 @@ const builtIn = [
   'container-options',
   // The host stops its writers of shared storage when it is cut off, and tells the leader whether other hosts answer.
   'fence',
+  // As a manager, the node can open a store with Skein's own tables.
+  'tables',
 ] as const;
 
 /** Only nodes of 0.5.0 ask for these. */

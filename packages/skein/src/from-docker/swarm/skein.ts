@@ -118,7 +118,7 @@ function readStore(path: string, sealer: ManagerKeys): { objects: SwarmObjects; 
   copyDatabase(path, copy);
   using store = openStore({ path: copy, sealer, logger: silentLogger() });
   const objects = store.view((tx) => objectsOf((table) => tx.list(table)));
-  // dockerd would list Skein's own records among the user's secrets.
+  // Until a store has converted itself, it has Skein's own rows in secrets. dockerd would list those among the user's.
   const secrets = objects.secrets.filter(({ internal, spec }) => !internal || !spec?.annotations?.name.includes('/'));
   return { objects: { ...objects, secrets }, version: store.version };
 }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import type { Sealer } from '../keys/index.ts';
-import type { Commit, Note, NoteChange, StoredChange, TableName } from '../store/index.ts';
+import { type Commit, isSwarmkitTable, type Note, type NoteChange, type StoredChange } from '../store/index.ts';
 
 export const headKey = 'head';
 const objectPrefix = 'o/';
@@ -13,8 +13,8 @@ const partBytes = 2 * 1024 * 1024;
 
 /** Written with every change. A leader may only write if `head` is still its own. */
 export interface Head {
-  /** A manager that does not know the format must not join. */
-  readonly format: 1;
+  /** A manager that does not know the format must not join. See `formatAfter`. */
+  readonly format: 1 | 2;
   /** Grows with each leader. */
   readonly epoch: number;
   /** The leader's node ID. */
@@ -30,7 +30,7 @@ export interface Head {
 
 const anyHeadShape = z.looseObject({ format: z.unknown() });
 const headShape: z.ZodType<Head> = z.looseObject({
-  format: z.literal(1),
+  format: z.literal([1, 2]),
   epoch: z.number(),
   leader: z.string(),
   version: z.string(),
@@ -51,13 +51,17 @@ export interface KeyChange {
   readonly value: Uint8Array | undefined;
 }
 
+/** Format 2 begins with the first table that 0.5.0 does not know. That release stops following then, and cannot lead. */
+export const formatAfter = (format: Head['format'], { changes }: Changes): Head['format'] =>
+  changes.every(({ table }) => isSwarmkitTable(table)) ? format : 2;
+
 export const encodeHead = (head: Head): KeyChange => ({ key: headKey, value: Buffer.from(JSON.stringify(head)) });
 
 /** @throws Error if this version of Skein does not know the format. */
 export function decodeHead(value: Uint8Array): Head {
   const head = anyHeadShape.parse(JSON.parse(Buffer.from(value).toString()));
-  if (head.format !== 1)
-    throw new Error(`the managers' common store has format ${head.format}, but this program supports format 1`);
+  if (head.format !== 1 && head.format !== 2)
+    throw new Error(`the managers' common store has format ${head.format}, but this program supports formats up to 2`);
   return headShape.parse(head);
 }
 
@@ -86,7 +90,7 @@ export function decodeChanges(entries: Iterable<KeyChange>, sealer: Sealer): Cha
     else if (key.startsWith(objectPrefix)) {
       const name = key.slice(objectPrefix.length);
       const slash = name.indexOf('/');
-      const [table, id] = [name.slice(0, slash) as TableName, name.slice(slash + 1)];
+      const [table, id] = [name.slice(0, slash), name.slice(slash + 1)];
       changes.push({ table, id, body: value && sealer.open(value, name) });
     } else throw new Error(`the managers' common store contains an unknown key, ${key}`);
   }

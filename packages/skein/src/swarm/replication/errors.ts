@@ -20,3 +20,10 @@ export const quotaReached = (): RpcError =>
     'ResourceExhausted',
     'etcd has reached its quota, and refuses changes: "skein doctor" shows how to raise it',
   );
+
+/** @param who is about to become a manager. */
+export const tooOldToManage = (who: string): RpcError =>
+  new RpcError(
+    'FailedPrecondition',
+    `${who} runs Skein 0.5.0, which cannot open this swarm's store: install the current Skein there, or keep it a worker`,
+  );

@@ -246,7 +246,7 @@ export class Group implements AsyncDisposable {
     // After this read, the list of members is current too.
     await this.client.readHead(signal);
     const managers = (await this.membership.refresh(signal)).map((member) => member.nodeId);
-    return { managers } satisfies MembershipAnswer;
+    return { managers, knowsTables: true } satisfies MembershipAnswer;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,7 +4,7 @@
  */
 
 export { auditReplication } from './audit.ts';
-export { noLeader } from './errors.ts';
+export { noLeader, tooOldToManage } from './errors.ts';
 export { etcdRelease, findEtcd, releaseBefore36 } from './etcd-program.ts';
 export { killStrayEtcd, openReplication, storePath } from './replication.ts';
 export { noticeRestore } from './restored.ts';

@@ -3,66 +3,24 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import * as fc from 'fast-check';
-import { type Clock, SkeinError, silentLogger } from '../../base/index.ts';
+import { SkeinError } from '../../base/index.ts';
 import { NetworkSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import { DataKeys } from '../keys/index.ts';
 import { type Commit, openStore, type ReplicaStore } from '../store/index.ts';
-import { decodeHead, encodeHead } from './entries.ts';
+import { decodeHead } from './entries.ts';
 import { LeaderJournal } from './leader-journal.ts';
-import { LeaderServices } from './leader-services.ts';
-import { Leadership } from './leadership.ts';
 import { contentOf } from './replica.ts';
-import { FakeEtcd, type Fault } from './testing/fake-etcd.ts';
-
-const logger = silentLogger();
-const sealer = new DataKeys([new Uint8Array(32)]);
-/** Pauses last one turn of the event loop. */
-const clock: Clock = {
-  date: () => Date.now(),
-  elapsed: () => performance.now(),
-  setTimeout: (action) => setImmediate(action),
-  clearTimeout: (timer) => clearImmediate(timer as NodeJS.Immediate | undefined),
-};
-
-interface TestManager extends AsyncDisposable {
-  readonly store: ReplicaStore;
-  readonly leadership: Leadership;
-}
-
-/** An etcd with an empty store in it. */
-function newEtcd(): FakeEtcd {
-  const etcd = new FakeEtcd();
-  etcd.write(0n, [encodeHead({ format: 1, epoch: 0, leader: '', version: '0', digest: '0', serial: 0, managers: [] })]);
-  return etcd;
-}
-
-function startManager(nodeId: string, etcd: FakeEtcd, fault?: () => Fault): TestManager {
-  const store = openStore({ path: ':memory:', logger });
-  const keyValues = etcd.connect(fault);
-  const services = new LeaderServices(logger);
-  const leadership = new Leadership({
-    nodeId,
-    store,
-    keyValues,
-    sealer,
-    services,
-    clock,
-    logger,
-    onHead: () => {},
-  });
-  leadership.follow();
-  return {
-    store,
-    leadership,
-    async [Symbol.asyncDispose]() {
-      await leadership[Symbol.asyncDispose]();
-      store[Symbol.dispose]();
-    },
-  };
-}
-
-const soon = () => AbortSignal.timeout(5_000);
-const claim = (manager: TestManager) => manager.leadership.claim([], soon());
+import type { Fault } from './testing/fake-etcd.ts';
+import {
+  caughtUp,
+  claim,
+  clock,
+  logger,
+  newEtcd,
+  sealer,
+  soon,
+  startManager,
+  type TestManager,
+} from './testing/managers.ts';
 
 /** Adds a line to an object: its history, as the store has it. */
 function note(store: ReplicaStore, id: string, line: string): void {
@@ -79,10 +37,6 @@ function note(store: ReplicaStore, id: string, line: string): void {
 
 const lines = (store: ReplicaStore, id: string): string[] =>
   (store.view((tx) => tx.get('network', id))?.spec?.annotations?.labels.lines ?? '').split(' ').filter(Boolean);
-
-async function caughtUp(manager: TestManager, etcd: FakeEtcd): Promise<void> {
-  await manager.leadership.replica.reach(etcd.revision, soon());
-}
 
 test('commits of one turn are written together, and followers repeat them', async () => {
   const etcd = newEtcd();

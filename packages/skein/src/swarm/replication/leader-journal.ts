@@ -6,6 +6,7 @@ import {
   type ContentDigest,
   encodeChanges,
   encodeHead,
+  formatAfter,
   type Head,
   type KeyChange,
   mergeCommits,
@@ -213,6 +214,7 @@ export class LeaderJournal implements Journal {
     if (!position || !this.#head) throw new Error('the journal has not started');
     const head: Head = {
       ...this.#head,
+      format: formatAfter(position.head.format, changes),
       version: version === undefined ? position.head.version : String(version),
       digest,
       serial: position.head.serial + 1,

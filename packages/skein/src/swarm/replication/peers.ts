@@ -52,6 +52,8 @@ export interface LeaderAnswer {
 /** The answer to `membership`: the node IDs of all managers. */
 export interface MembershipAnswer {
   readonly managers: readonly string[];
+  /** 0.5.0 does not say so. */
+  readonly knowsTables?: true;
 }
 
 /** The first line of each stream. */

@@ -7,7 +7,9 @@ import {
   removeDurably,
   renameDurably,
 } from '../../base/state/index.ts';
-import { openStore, type ReplicaStore } from '../store/index.ts';
+import { hasTables, openStore, type ReplicaStore } from '../store/index.ts';
+import { Converter } from './converter.ts';
+import { tooOldToManage } from './errors.ts';
 import { defaultQuotaBytes, growingFiles, killStray, removeEtcdData } from './etcd-process.ts';
 import { findEtcd } from './etcd-program.ts';
 import { Group, type GroupOptions } from './group.ts';
@@ -84,6 +86,7 @@ class StoreReplication implements Replication {
   /** Aborts when this manager no longer belongs to the others. */
   readonly #expelled = new AbortController();
   #closed = false;
+  #converter: Converter | undefined;
   #versionTimer: NodeJS.Timeout | undefined;
 
   constructor(options: ReplicationOptions, saved: SavedState) {
@@ -190,6 +193,21 @@ class StoreReplication implements Replication {
   async whileLeading(lead: () => Promise<AsyncDisposable>): Promise<void> {
     this.#services.use(lead);
     if (this.state === 'alone' || this.state === 'leading') await this.#services.open();
+    // Not earlier: if this release cannot even start, the way back stays open.
+    if (this.#closed || this.store.view(hasTables)) return;
+    this.#converter = new Converter({
+      store: this.store,
+      peers: this.#peers,
+      logger: this.#options.logger,
+      others: () => this.#followers(),
+      exclusively: (action) => this.#queue.run(action),
+    });
+  }
+
+  #followers(): string[] | undefined {
+    if (this.#closed || (this.state !== 'alone' && this.state !== 'leading')) return undefined;
+    const managers = new Set([...this.#saved.managers, ...this.members().map(({ nodeId }) => nodeId)]);
+    return [...managers].filter((nodeId) => nodeId !== this.#options.nodeId);
   }
 
   async current(signal: AbortSignal, options?: CurrentOptions): Promise<void> {
@@ -208,8 +226,9 @@ class StoreReplication implements Replication {
     return this.#group?.members() ?? [{ nodeId: this.#options.nodeId, reachable: true, leader: true }];
   }
 
-  add(nodeId: string, signal: AbortSignal): Promise<Invitation> {
+  add(nodeId: string, signal: AbortSignal, knowsTables = true): Promise<Invitation> {
     return this.#queue.run(async () => {
+      if (!knowsTables && this.store.view(hasTables)) throw tooOldToManage('this host');
       if (!this.#group) {
         requireEtcd();
         // etcd's data without this file would look like damage.
@@ -240,6 +259,7 @@ class StoreReplication implements Replication {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed = true;
+    this.#converter?.[Symbol.dispose]();
     await this.#queue.settled();
     await this.#group?.[Symbol.asyncDispose]();
     await this.#services.close();

@@ -1,7 +1,15 @@
 /** From one manager to several, and from what is left of several to one. */
 import { type Clock, delay, errorText, retryMs, systemClock } from '../../base/index.ts';
 import { campaign } from './campaign.ts';
-import { ContentDigest, encodeChanges, encodeHead, type Head, inParts, type KeyChange } from './entries.ts';
+import {
+  ContentDigest,
+  encodeChanges,
+  encodeHead,
+  formatAfter,
+  type Head,
+  inParts,
+  type KeyChange,
+} from './entries.ts';
 import { EtcdClient, peerSocket } from './etcd-client.ts';
 import { clientSocket, EtcdProcess, hasEtcdData, removeEtcdData } from './etcd-process.ts';
 import { findEtcd } from './etcd-program.ts';
@@ -27,8 +35,10 @@ export async function growGroup(options: GroupOptions): Promise<Group> {
   await removeEtcdData(directory);
   const group = new Group(options, { state: 'new', managers: [nodeId] });
   const digest = new ContentDigest();
+  let format: Head['format'] = 1;
   const copy = async (): Promise<string> => {
     const difference = digest.difference(store.stored());
+    format = formatAfter(format, difference);
     const next = digest.after(difference);
     await write(group.client, encodeChanges(difference, sealer), signal);
     next.keep();
@@ -41,7 +51,7 @@ export async function growGroup(options: GroupOptions): Promise<Group> {
     store.useJournal(journal);
     const [version, complete] = [store.version, await copy()];
     const head: Head = {
-      format: 1,
+      format,
       epoch: 1,
       leader: nodeId,
       version: String(version),

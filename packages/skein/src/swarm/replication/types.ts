@@ -118,9 +118,11 @@ export interface Replication extends AsyncDisposable {
   /**
    * On the leader: adds a manager, which then opens its replication with the result. It counts for majorities once its store is
    * complete. If that takes more than a minute, it is removed again.
-   * @throws NotLeader, or SkeinError FailedPrecondition if this host has no etcd, Unavailable while another manager joins.
+   * @param knowsTables false for a manager of 0.5.0.
+   * @throws NotLeader, or SkeinError FailedPrecondition if this host has no etcd or the new manager cannot open the store,
+   * Unavailable while another manager joins.
    */
-  add(nodeId: string, signal: AbortSignal): Promise<Invitation>;
+  add(nodeId: string, signal: AbortSignal, knowsTables?: boolean): Promise<Invitation>;
   /**
    * On the leader: removes another manager, dead or alive. With the last one, this manager is alone again.
    * @throws NotLeader, or SkeinError FailedPrecondition if the rest would have no majority.

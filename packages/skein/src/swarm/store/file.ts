@@ -4,12 +4,15 @@ import { crc32 } from 'node:zlib';
 import { errorText, SkeinError } from '../../base/index.ts';
 import { writeDurablySync } from '../../base/state/index.ts';
 import type { Sealer } from '../keys/index.ts';
-import type { Note, TableName } from './types.ts';
+import { isSwarmkitTable } from './tables.ts';
+import type { Note } from './types.ts';
 
 /** `PRAGMA application_id`: identifies Skein's files ("Skei"). */
 const applicationId = 0x536b6569;
 /** `PRAGMA user_version`: the version of the layout below. */
 const layoutVersion = 4;
+/** The same layout, from the first commit with a table that 0.5.0 does not know. That release refuses the file from then on. */
+const layoutWithTables = 5;
 /** Earlier layouts. They are upgraded. */
 const layoutWithoutNotes = 1;
 const layoutWithoutEncryption = 2;
@@ -38,7 +41,8 @@ const layout = `
 
 /** An object as stored on disk. Without a body, the object is deleted. */
 export interface StoredChange {
-  readonly table: TableName;
+  /** It may be one of a later release. */
+  readonly table: string;
   readonly id: string;
   readonly body: Uint8Array | undefined;
 }
@@ -62,11 +66,13 @@ export class StoreFile implements Disposable {
   readonly #setRevision: StatementSync;
   readonly #note: StatementSync;
   readonly #unnote: StatementSync;
+  #layout: number;
 
   /** @param path a file, created if missing, or `:memory:`. @throws Error if it is damaged, in use, or not Skein's. */
   constructor(path: string, sealer: Sealer) {
     this.#sealer = sealer;
     this.#database = openDatabase(path, sealer);
+    this.#layout = Number(this.#database.prepare('PRAGMA user_version').get()?.user_version);
     this.#put = this.#database.prepare(
       'INSERT INTO object (kind, id, body, crc) VALUES (?, ?, ?, ?) ' +
         'ON CONFLICT (kind, id) DO UPDATE SET body = excluded.body, crc = excluded.crc',
@@ -107,7 +113,7 @@ export class StoreFile implements Disposable {
   /** Encrypts all objects again, with the sealer's current key. */
   reseal(): void {
     const again = (body: Uint8Array, context: string) => this.#sealer.seal(this.#sealer.open(body, context), context);
-    rewriteBodies(this.#database, again, layoutVersion);
+    rewriteBodies(this.#database, again, this.#layout);
   }
 
   /** Writes a consistent copy to a new file. */
@@ -133,7 +139,8 @@ export class StoreFile implements Disposable {
   }
 
   /** Writes changes, notes and the new version, all or nothing. */
-  commit(version: bigint, changes: Iterable<StoredChange>, notes: Iterable<Note> = [], revision?: bigint): void {
+  commit(version: bigint, changes: readonly StoredChange[], notes: Iterable<Note> = [], revision?: bigint): void {
+    const layout = changes.every(({ table }) => isSwarmkitTable(table)) ? this.#layout : layoutWithTables;
     this.#database.exec('BEGIN IMMEDIATE');
     try {
       for (const { table, id, body } of changes) {
@@ -147,7 +154,9 @@ export class StoreFile implements Disposable {
       }
       this.#setVersion.run(version);
       if (revision !== undefined) this.#setRevision.run(revision);
+      if (layout !== this.#layout) this.#database.exec(`PRAGMA user_version = ${layout}`);
       this.#database.exec('COMMIT');
+      this.#layout = layout;
     } catch (error) {
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK');
       throw new SkeinError('Internal', `cannot write the cluster store: ${errorText(error)}`, { cause: error });
@@ -195,9 +204,9 @@ function prepareLayout(database: DatabaseSync, path: string, sealer: Sealer): vo
     keepBackup(database, `${path}.backup`);
     removeRemnants(database);
   }
-  if (pragma('user_version') !== layoutVersion)
+  if (pragma('user_version') !== layoutVersion && pragma('user_version') !== layoutWithTables)
     throw new Error(
-      `the file has layout version ${pragma('user_version')}, but this program supports version ${layoutVersion}`,
+      `the file has layout version ${pragma('user_version')}, but this program supports versions up to ${layoutWithTables}`,
     );
 }
 

@@ -44,6 +44,11 @@ export interface ReplicaStore extends Store {
   apply(changes: ReplicaChanges): void;
   /** Writes own commits to the file that the journal has made safe, and tells those who watch settled commits. */
   settle(changes: ReplicaChanges, commits: readonly Commit[]): void;
+  /**
+   * Moves the packed rows to their tables, in several transactions. Call it once no manager runs 0.5.0. If it is interrupted, the
+   * next transaction of any leader completes it first. @throws like `update`.
+   */
+  convert(): void;
   /** Makes sure that the file is on disk. */
   sync(): void;
   /** Reverses the last commits, which are lost. `commits` are in their original order. */

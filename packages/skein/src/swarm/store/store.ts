@@ -1,11 +1,14 @@
+import { isDeepStrictEqual } from 'node:util';
 import { errorText, type Logger, RpcError, SkeinError } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
+import { hasTables, isConverted } from './conversion.ts';
 import { decode, encode } from './encoding.ts';
 import { type StoredChange, StoreFile } from './file.ts';
 import type { Commit, Journal, NoteChange, ReplicaChanges, ReplicaStore } from './journal.ts';
-import { MemoryTables, tableNames } from './tables.ts';
+import { withPackedRows } from './packed.ts';
+import { isKnownTable, MemoryTables } from './tables.ts';
 import { Transaction } from './transaction.ts';
-import type { Note, ReadTransaction, StoreEvent, TableName, WriteTransaction } from './types.ts';
+import type { Note, ReadTransaction, StoreEvent, WriteTransaction } from './types.ts';
 
 /** Objects that `rewrite` writes in one commit. */
 const rewrittenTogether = 50;
@@ -70,7 +73,8 @@ class FileStore implements ReplicaStore {
     this.#version = file.version();
     this.#notes = file.notes();
     this.#revision = file.revision();
-    for (const { table, id, body } of file.objects()) this.#load(table, id, body);
+    for (const { table, id, body } of file.objects())
+      if (isKnownTable(table)) this.#tables.replace(table, id, decode(table, id, body));
   }
 
   get version(): bigint {
@@ -90,6 +94,15 @@ class FileStore implements ReplicaStore {
   }
 
   update<R>(change: (transaction: WriteTransaction) => R): R {
+    if (hasTables(this.#tables)) this.convert();
+    return this.#transact(change);
+  }
+
+  convert(): void {
+    while (!isConverted(this.#tables)) this.#transact((transaction) => transaction.convertSome());
+  }
+
+  #transact<R>(change: (transaction: Transaction) => R): R {
     if (this.#writing) throw new SkeinError('Internal', 'a store transaction was started inside another one');
     this.#journal?.admit();
     this.#writing = true;
@@ -98,6 +111,7 @@ class FileStore implements ReplicaStore {
     let events: readonly StoreEvent[];
     try {
       result = change(transaction);
+      transaction.pack();
       events = transaction.events();
       if (events.length > 0) this.#commit(events, transaction.changes());
     } catch (error) {
@@ -140,15 +154,17 @@ class FileStore implements ReplicaStore {
   }
 
   apply({ version, revision, changes, notes }: ReplicaChanges): void {
-    const decoded = changes.map(({ table, id, body }) => ({ table, id, object: body && decode(table, id, body) }));
+    const decoded = changes.flatMap(({ table, id, body }) =>
+      isKnownTable(table) ? [{ table, id, object: body && decode(table, id, body) }] : [],
+    );
     this.#file.commit(version, changes, notes, revision);
     this.#revision = revision;
     const events: StoreEvent[] = [];
     for (const { table, id, object } of decoded) {
-      const previous = this.#tables.get(table, id);
+      const previous = this.#tables.item(table, id);
       this.#tables.replace(table, id, object);
       // Only encrypted again.
-      if (object && previous && object.meta?.version?.index === previous.meta?.version?.index) continue;
+      if (object && previous && isUnchanged(previous, object)) continue;
       if (object) events.push({ action: previous ? 'update' : 'create', table, object, previous });
       else if (previous) events.push({ action: 'delete', table, object: previous, previous });
     }
@@ -160,7 +176,8 @@ class FileStore implements ReplicaStore {
   settle({ version, revision, changes, notes }: ReplicaChanges, commits: readonly Commit[]): void {
     this.#file.commit(version, changes, notes, revision);
     this.#revision = revision;
-    for (const { events } of commits) for (const listener of [...this.#settledListeners]) this.#call(listener, events);
+    for (const events of commits.map((commit) => withPackedRows(commit.events)))
+      for (const listener of [...this.#settledListeners]) this.#call(listener, events);
   }
 
   sync(): void {
@@ -180,8 +197,10 @@ class FileStore implements ReplicaStore {
   }
 
   stored(): { changes: readonly StoredChange[]; notes: readonly Note[] } {
-    const changes = [...this.#file.objects()].map(({ table, id, body }) => ({ table: table as TableName, id, body }));
-    return { changes, notes: [...this.#file.notes()].map(([key, value]) => ({ key, value })) };
+    return {
+      changes: [...this.#file.objects()],
+      notes: [...this.#file.notes()].map(([key, value]) => ({ key, value })),
+    };
   }
 
   reseal(): void {
@@ -192,11 +211,16 @@ class FileStore implements ReplicaStore {
   }
 
   async rewrite(): Promise<void> {
-    const left = tableNames.flatMap((table) => this.#tables.list(table).map(({ id }) => ({ table, id })));
+    if (!this.#journal) return;
+    // The file then has everything that an earlier key has encrypted.
+    await this.settled();
+    const left = [...this.#file.objects()];
     while (this.#journal && left.length > 0) {
       this.#journal.admit();
-      const changes = left.splice(0, rewrittenTogether).flatMap(({ table, id }) => {
-        const object = this.#tables.get(table, id);
+      const changes = left.splice(0, rewrittenTogether).flatMap(({ table, id, body }) => {
+        // This release never changes the tables of a later one.
+        if (!isKnownTable(table)) return { table, id, body };
+        const object = this.#tables.item(table, id);
         return object ? [{ table, id, body: encode(table, object) }] : [];
       });
       this.#version += 1n;
@@ -241,7 +265,7 @@ class FileStore implements ReplicaStore {
 
   /** Calls all listeners with one commit before the next, even if a listener commits. */
   #tell(events: readonly StoreEvent[], settled: boolean): void {
-    this.#untold.push({ events, settled });
+    this.#untold.push({ events: withPackedRows(events), settled });
     if (this.#untold.length > maxNestedCommits)
       throw new SkeinError('Internal', 'the listeners of the cluster store cause an endless loop of changes');
     if (this.#telling) return;
@@ -263,13 +287,12 @@ class FileStore implements ReplicaStore {
       this.#logger.error({ err: error }, 'a listener of the cluster store failed');
     }
   }
-
-  #load(table: string, id: string, body: Uint8Array): void {
-    const known = tableNames.find((name) => name === table);
-    if (!known) throw new SkeinError('Internal', `the cluster store holds objects of an unknown kind, ${table}`);
-    this.#tables.replace(known, id, decode(known, id, body));
-  }
 }
+
+const isUnchanged = (previous: StoreEvent['object'], object: StoreEvent['object']): boolean =>
+  'value' in object || 'value' in previous
+    ? isDeepStrictEqual(previous, object)
+    : object.meta?.version?.index === previous.meta?.version?.index;
 
 /** @returns the event that takes `event` back. */
 function reversed({ action, table, object, previous }: StoreEvent): StoreEvent {

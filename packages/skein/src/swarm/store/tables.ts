@@ -15,7 +15,20 @@ import {
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { taskNameOf } from '../template/index.ts';
-import type { AttachedTable, ReadTransaction, TableName, Tables } from './types.ts';
+import { isConverted } from './conversion.ts';
+import { isSameList, type PackedTable, packedTables, packings } from './packed.ts';
+import { isRowTable } from './rows.ts';
+import type {
+  AnyTable,
+  AttachedTable,
+  Items,
+  ReadTransaction,
+  Row,
+  Rows,
+  RowTable,
+  TableName,
+  Tables,
+} from './types.ts';
 
 /** The message type of each table. The keys are the tables' names on disk. */
 const schemas: { readonly [T in TableName]: GenMessage<Tables[T]> } = {
@@ -29,6 +42,10 @@ const schemas: { readonly [T in TableName]: GenMessage<Tables[T]> } = {
 };
 
 export const tableNames = Object.keys(schemas) as readonly TableName[];
+/** 0.5.0 knows only these. */
+export const isSwarmkitTable = (table: string): table is TableName => Object.hasOwn(schemas, table);
+/** The others are tables of a later release, which the store only keeps. */
+export const isKnownTable = (table: string): table is AnyTable => isSwarmkitTable(table) || isRowTable(table);
 
 /** Tables with unique names, compared without case (swarmkit manager/state/store). */
 const uniqueNames: ReadonlySet<TableName> = new Set(['cluster', 'service', 'network', 'secret', 'config']);
@@ -110,6 +127,14 @@ class Table<O extends { id: string }> {
   }
 }
 
+/** One of Skein's own tables in memory. */
+class RowList {
+  readonly byId = new Map<string, Row>();
+  /** The table's values, the packed ones among them. */
+  values: readonly Rows[RowTable][] = [];
+  isStale = true;
+}
+
 /** All tables in memory: the read side of the store. */
 export class MemoryTables implements ReadTransaction {
   readonly #byNode = new Index<Task>((task) => [task.nodeId]);
@@ -131,6 +156,7 @@ export class MemoryTables implements ReadTransaction {
     secret: new Table((object) => objectName('secret', object)),
     config: new Table((object) => objectName('config', object)),
   };
+  readonly #lists = new Map<RowTable, RowList>();
 
   get<T extends TableName>(table: T, id: string): Tables[T] | undefined {
     return this.#table(table).objects.get(id);
@@ -164,9 +190,38 @@ export class MemoryTables implements ReadTransaction {
     return this.#byNetwork[table].keys();
   }
 
-  /** Stores the object, or removes it if `object` is undefined. */
-  replace<T extends TableName>(table: T, id: string, object: Tables[T] | undefined): void {
-    this.#table(table).replace(id, object);
+  rows<T extends RowTable>(table: T): readonly Rows[T][] {
+    const list = this.#list(table);
+    if (list.isStale) {
+      const packed = table === 'conversion' || isConverted(this) ? [] : packings[table as PackedTable].read(this);
+      // A conversion moves the first rows first.
+      const values = [...this.storedRows(table).map(({ value }) => value), ...packed];
+      if (!isSameList(values, list.values)) list.values = values;
+      list.isStale = false;
+    }
+    return list.values as readonly Rows[T][];
+  }
+
+  /** @returns the rows that are not packed, in their order. */
+  storedRows<T extends RowTable>(table: T): Row<T>[] {
+    return [...this.#list(table).byId.values()].sort((a, b) => Number(a.id) - Number(b.id)) as Row<T>[];
+  }
+
+  item(table: AnyTable, id: string): Items[AnyTable] | undefined {
+    return isRowTable(table) ? (this.#list(table).byId.get(id) as Items[AnyTable]) : this.get(table, id);
+  }
+
+  /** Stores the object or row, or removes it if `item` is undefined. */
+  replace(table: AnyTable, id: string, item: Items[AnyTable] | undefined): void {
+    if (isRowTable(table)) {
+      const list = this.#list(table);
+      if (item) list.byId.set(id, item as Row);
+      else list.byId.delete(id);
+      list.isStale = true;
+    } else this.#table(table).replace(id, item as Tables[TableName] | undefined);
+    for (const packed of packedTables)
+      if (table === 'conversion' || (table === packings[packed].carrier && !isConverted(this)))
+        this.#list(packed).isStale = true;
   }
 
   /** @returns another object with the same name, in a table whose names are unique. */
@@ -174,6 +229,10 @@ export class MemoryTables implements ReadTransaction {
     if (!uniqueNames.has(table)) return undefined;
     const found = this.findByName(table, objectName(table, object));
     return found && found.id !== object.id ? found : undefined;
+  }
+
+  #list(table: RowTable): RowList {
+    return this.#lists.getOrInsertComputed(table, () => new RowList());
   }
 
   #table<T extends TableName>(table: T): Table<Tables[T]> {

@@ -2,20 +2,33 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { RpcError, rpcInvalid } from '../../base/index.ts';
 import { type Meta, MetaSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { hasTables } from './conversion.ts';
 import { copyOf } from './copy.ts';
 import { encode } from './encoding.ts';
 import type { StoredChange } from './file.ts';
+import { isSameList, type PackedTable, packedTables, packings } from './packed.ts';
+import { arrange, isRowTable } from './rows.ts';
 import { type MemoryTables, objectName } from './tables.ts';
-import type { AttachedTable, StoreEvent, TableName, Tables, WriteTransaction } from './types.ts';
+import type {
+  AnyTable,
+  AttachedTable,
+  Items,
+  Rows,
+  RowTable,
+  StoreEvent,
+  TableName,
+  Tables,
+  WriteTransaction,
+} from './types.ts';
 
 /** Each task has a copy of its service's spec and ports, so a few of them may be too large for one transaction. */
 const fullAt = { objects: 500, bytes: 2 * 1024 * 1024 } as const;
 
 /** The stored object before a transaction changed it, and the encoding of the present one, unless it was deleted. */
 interface Touched {
-  readonly table: TableName;
+  readonly table: AnyTable;
   readonly id: string;
-  readonly previous: Tables[TableName] | undefined;
+  readonly previous: Items[AnyTable] | undefined;
   readonly body: Uint8Array | undefined;
 }
 
@@ -25,6 +38,9 @@ export class Transaction implements WriteTransaction {
   readonly #version: bigint;
   readonly #now: number;
   readonly #touched = new Map<string, Touched>();
+  /** Packed by `pack`, so that the caller's copies of their carriers stay in sequence until then. */
+  readonly #unpacked = new Map<RowTable, readonly Rows[RowTable][]>();
+  #objects = 0;
   #bytes = 0;
 
   constructor(tables: MemoryTables, version: bigint, now: number) {
@@ -34,7 +50,7 @@ export class Transaction implements WriteTransaction {
   }
 
   get isFull(): boolean {
-    return this.#touched.size >= fullAt.objects || this.#bytes >= fullAt.bytes;
+    return this.#objects >= fullAt.objects || this.#bytes >= fullAt.bytes;
   }
 
   get<T extends TableName>(table: T, id: string) {
@@ -60,6 +76,9 @@ export class Transaction implements WriteTransaction {
   }
   networksInUse(table: AttachedTable) {
     return this.#tables.networksInUse(table);
+  }
+  rows<T extends RowTable>(table: T) {
+    return (this.#unpacked.get(table) as readonly Rows[T][] | undefined) ?? this.#tables.rows(table);
   }
 
   create<T extends TableName>(table: T, object: Tables[T]): void {
@@ -87,11 +106,30 @@ export class Transaction implements WriteTransaction {
     this.#tables.replace(table, id, undefined);
   }
 
+  setRows<T extends RowTable>(table: T, values: readonly Rows[T][]): void {
+    if (isSameList(this.rows(table), values)) return;
+    if (table === 'conversion' || hasTables(this)) this.#storeRows(table, values);
+    else this.#unpacked.set(table, [...values]);
+  }
+
+  /** Ends the caller's part of a transaction. */
+  pack(): void {
+    for (const table of packedTables) if (this.#unpacked.has(table)) this.#packTable(table);
+    this.#unpacked.clear();
+  }
+
+  /** Takes one step of the conversion. Every step leaves the rows and their order as they are. */
+  convertSome(): void {
+    const table = hasTables(this) && packedTables.find((each) => packings[each].read(this).length > 0);
+    if (table) this.#unpackSome(table);
+    else this.setRows('conversion', [{ isComplete: hasTables(this) }]);
+  }
+
   /** @returns the transaction's net changes, in the order in which the objects were first changed. */
   events(): readonly StoreEvent[] {
     const events: StoreEvent[] = [];
     for (const { table, id, previous } of this.#touched.values()) {
-      const object = this.#tables.get(table, id);
+      const object = this.#tables.item(table, id);
       if (object) events.push({ action: previous ? 'update' : 'create', table, object, previous });
       else if (previous) events.push({ action: 'delete', table, object: previous, previous });
     }
@@ -125,9 +163,36 @@ export class Transaction implements WriteTransaction {
     this.#tables.replace(table, object.id, copy);
   }
 
-  #touch(table: TableName, id: string, body: Uint8Array | undefined): void {
+  #packTable<T extends PackedTable>(table: T): void {
+    packings[table].write(this, this.rows(table));
+  }
+
+  #unpackSome<T extends PackedTable>(table: T): void {
+    const { read, write, together } = packings[table];
+    const [stored, packed] = [this.#tables.storedRows(table), read(this)];
+    this.#storeRows(table, [...stored.map(({ value }) => value), ...packed.slice(0, together)]);
+    write(this, packed.slice(together));
+  }
+
+  #storeRows<T extends RowTable>(table: T, values: readonly Rows[T][]): void {
+    const stored = this.#tables.storedRows(table);
+    const rows = arrange(stored, values);
+    for (const { id } of new Set(stored).difference(new Set(rows))) {
+      this.#touch(table, id, undefined);
+      this.#tables.replace(table, id, undefined);
+    }
+    for (const row of new Set(rows).difference(new Set(stored))) {
+      const body = encode(table, row as Items[RowTable]);
+      this.#bytes += body.length;
+      this.#touch(table, row.id, body);
+      this.#tables.replace(table, row.id, row as Items[RowTable]);
+    }
+  }
+
+  #touch(table: AnyTable, id: string, body: Uint8Array | undefined): void {
     const key = `${table}/${id}`;
-    const { previous } = this.#touched.get(key) ?? { previous: this.#tables.get(table, id) };
+    if (!this.#touched.has(key) && !isRowTable(table)) this.#objects += 1;
+    const { previous } = this.#touched.get(key) ?? { previous: this.#tables.item(table, id) };
     this.#touched.set(key, { table, id, previous, body });
   }
 }

@@ -1,7 +1,26 @@
 /** The contract of the store: the cluster's objects with transactions, versions and events, crash-safe on disk. */
-import type { Cluster, Config, Network, Node, Secret, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type { TimelineEntry } from '../../base/engine-api/index.ts';
+import type {
+  Cluster,
+  Config,
+  DataPathChange,
+  DataWriter,
+  Grant,
+  NameRecord,
+  Network,
+  Node,
+  NodeDrain,
+  RebalanceQueue,
+  Restore,
+  Revocations,
+  Secret,
+  Service,
+  Task,
+  VolumeClaim,
+  VolumeMove,
+} from '../../base/swarmkit/gen/objects_pb.js';
 
-/** The tables and their objects (swarmkit objects.proto). */
+/** swarmkit's tables and their objects (objects.proto). */
 export interface Tables {
   cluster: Cluster;
   node: Node;
@@ -14,6 +33,42 @@ export interface Tables {
 export type TableName = keyof Tables;
 /** The tables whose objects can have addresses on networks. */
 export type AttachedTable = 'node' | 'service' | 'task';
+
+/** Skein's own tables and their rows. */
+export interface Rows {
+  claim: VolumeClaim;
+  writer: DataWriter;
+  grant: Grant;
+  certificate: NameRecord;
+  event: TimelineEntry;
+  /** The moves under way, and the last ones that have ended. */
+  move: VolumeMove;
+  /** For each node: the drain under way, or the last one. */
+  drain: NodeDrain;
+
+  // Each of the following tables has at most one row. That of an operation stays until the next one begins.
+  rebalancing: RebalanceQueue;
+  dataPathChange: DataPathChange;
+  restore: Restore;
+  revocations: Revocations;
+  /** A private key as PEM. */
+  acmeAccount: { readonly key: string };
+  /** `failure` says why the last message did not arrive. */
+  webhook: { readonly address: string; readonly failure: string };
+  /** `observe/alarms` has its shape. */
+  alarms: object;
+  conversion: { readonly isComplete: boolean };
+}
+export type RowTable = keyof Rows;
+
+export interface Row<T extends RowTable = RowTable> {
+  readonly id: string;
+  readonly value: Rows[T];
+}
+
+/** The content of all tables, as events have it. */
+export type Items = Tables & { [T in RowTable]: Row<T> };
+export type AnyTable = keyof Items;
 
 /** A consistent view. Clone objects before changing them. */
 export interface ReadTransaction {
@@ -29,12 +84,14 @@ export interface ReadTransaction {
   onNetwork<T extends AttachedTable>(table: T, networkId: string): Tables[T][];
   /** The networks for which `onNetwork` finds something. Some may have been removed. */
   networksInUse(table: AttachedTable): string[];
+  /** The rows in their order. It is the same list until the table changes. */
+  rows<T extends RowTable>(table: T): readonly Rows[T][];
 }
 
 export interface WriteTransaction extends ReadTransaction {
   /**
    * Whether the transaction has changed 500 objects or 2 MiB. Work without a limit of its own stops then, and continues in the next
-   * transaction: several managers cannot store much more at once.
+   * transaction: several managers cannot store much more at once. Rows count only by their size, since their tables have limits.
    */
   readonly isFull: boolean;
   /** Sets meta (version, created, updated). @throws RpcError AlreadyExists `name conflicts with an existing object: …`. */
@@ -45,13 +102,15 @@ export interface WriteTransaction extends ReadTransaction {
    */
   update<T extends TableName>(table: T, object: Tables[T]): void;
   delete<T extends TableName>(table: T, id: string): void;
+  /** Makes these the table's rows, and writes only the difference. The store keeps the values, so never change them afterwards. */
+  setRows<T extends RowTable>(table: T, values: readonly Rows[T][]): void;
 }
 
-export interface StoreEvent<T extends TableName = TableName> {
+export interface StoreEvent<T extends AnyTable = AnyTable> {
   readonly action: 'create' | 'update' | 'delete';
   readonly table: T;
-  readonly object: Tables[T];
-  readonly previous: Tables[T] | undefined;
+  readonly object: Items[T];
+  readonly previous: Items[T] | undefined;
 }
 
 /** A short text under a key, stored together with a commit. undefined removes it. */

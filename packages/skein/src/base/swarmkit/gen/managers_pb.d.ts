@@ -45,6 +45,13 @@ export declare type JoinRequest = Message<"skein.v1.JoinRequest"> & {
    * @generated from field: string address = 1;
    */
   address: string;
+
+  /**
+   * The caller can open a store with Skein's own tables. 0.5.0 cannot.
+   *
+   * @generated from field: bool knows_tables = 1070;
+   */
+  knowsTables: boolean;
 };
 
 /**

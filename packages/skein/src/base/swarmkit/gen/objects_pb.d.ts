@@ -121,13 +121,6 @@ export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
   wireguardAddr: string;
 
   /**
-   * Skein's own: the drain under way, or the last one.
-   *
-   * @generated from field: docker.swarmkit.v1.NodeDrain drain = 1002;
-   */
-  drain?: NodeDrain | undefined;
-
-  /**
    * Skein's own: the tasks with the restart condition `on-failure` that ran here when the host announced its shutdown.
    *
    * @generated from field: repeated string interrupted_tasks = 1012;
@@ -189,6 +182,11 @@ export declare type NodeDrain = Message<"docker.swarmkit.v1.NodeDrain"> & {
    * @generated from field: bool has_paused = 8;
    */
   hasPaused: boolean;
+
+  /**
+   * @generated from field: string node_id = 1070;
+   */
+  nodeId: string;
 };
 
 /**
@@ -1118,20 +1116,6 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   exposedLamportTime: bigint;
 
   /**
-   * Skein's own: where the slots' data is. It outlives services and nodes.
-   *
-   * @generated from field: repeated docker.swarmkit.v1.VolumeClaim volume_claims = 1002;
-   */
-  volumeClaims: VolumeClaim[];
-
-  /**
-   * Skein's own: the moves under way, and the last ones that have ended.
-   *
-   * @generated from field: repeated docker.swarmkit.v1.VolumeMove volume_moves = 1003;
-   */
-  volumeMoves: VolumeMove[];
-
-  /**
    * Skein's own: the default of the label skein.volumes is `wait`, and not `follow`.
    *
    * @generated from field: bool waits_for_volumes = 1004;
@@ -1144,32 +1128,6 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
    * @generated from field: bool answers_for_tasks = 1005;
    */
   answersForTasks: boolean;
-
-  /**
-   * Skein's own: the roles of ssh keys.
-   *
-   * @generated from field: repeated docker.swarmkit.v1.Grant grants = 1006;
-   */
-  grants: Grant[];
-
-  /**
-   * Skein's own: a line of 0.4.0 in authorized_keys needs no grant, so the swarm remembers what it has taken away.
-   *
-   * @generated from field: repeated string revoked_names = 1007;
-   */
-  revokedNames: string[];
-
-  /**
-   * @generated from field: repeated string revoked_keys = 1008;
-   */
-  revokedKeys: string[];
-
-  /**
-   * Skein's own: set after a restore, while nodes may run tasks that the store does not know. The ID of one of those nodes.
-   *
-   * @generated from field: string awaited_node = 1010;
-   */
-  awaitedNode: string;
 
   /**
    * Skein's own: the release whose defaults the swarm has. A leader first upgrades a swarm that has others.
@@ -1186,39 +1144,11 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   chosenDefaults: string[];
 
   /**
-   * Skein's own: the rebalancing under way, or the last one.
-   *
-   * @generated from field: docker.swarmkit.v1.RebalanceQueue rebalancing = 1013;
-   */
-  rebalancing?: RebalanceQueue | undefined;
-
-  /**
-   * Skein's own: after a restore, the nodes that have not listed their volumes yet. `ID/VOLUME` if only its disk is missing.
-   *
-   * @generated from field: repeated string unheard = 1014;
-   */
-  unheard: string[];
-
-  /**
-   * Skein's own: the volumes for which the user has chosen a copy while nodes were unheard.
-   *
-   * @generated from field: repeated string chosen_volumes = 1015;
-   */
-  chosenVolumes: string[];
-
-  /**
    * Skein's own.
    *
    * @generated from field: docker.swarmkit.v1.HttpsSettings https = 1016;
    */
   https?: HttpsSettings | undefined;
-
-  /**
-   * Skein's own: which services have had their data alone. It outlives them.
-   *
-   * @generated from field: repeated docker.swarmkit.v1.DataWriter data_writers = 1017;
-   */
-  dataWriters: DataWriter[];
 
   /**
    * Skein's own: as DataPath.mtu.
@@ -1228,32 +1158,11 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   dataPathMtu: number;
 
   /**
-   * Skein's own: the change under way, or the last one.
-   *
-   * @generated from field: docker.swarmkit.v1.DataPathChange data_path_change = 1021;
-   */
-  dataPathChange?: DataPathChange | undefined;
-
-  /**
    * Skein's own: the user has asked for VXLAN, so `cluster upgrade` leaves it.
    *
    * @generated from field: bool has_chosen_vxlan = 1030;
    */
   hasChosenVxlan: boolean;
-
-  /**
-   * Skein's own: the host names of the nodes that joined after the backup which was restored, by node ID.
-   *
-   * @generated from field: map<string, string> forgotten_nodes = 1040;
-   */
-  forgottenNodes: { [key: string]: string };
-
-  /**
-   * Skein's own: set after a restore, until those nodes have had the time to call.
-   *
-   * @generated from field: bool awaits_forgotten_nodes = 1041;
-   */
-  awaitsForgottenNodes: boolean;
 };
 
 /**
@@ -1261,6 +1170,78 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
  * Use `create(ClusterSchema)` to create a new message.
  */
 export declare const ClusterSchema: GenMessage<Cluster>;
+
+/**
+ * Skein's own: a line of 0.4.0 in authorized_keys needs no grant, so the swarm remembers what it has taken away.
+ * The fields have the numbers that they had in Cluster.
+ *
+ * @generated from message docker.swarmkit.v1.Revocations
+ */
+export declare type Revocations = Message<"docker.swarmkit.v1.Revocations"> & {
+  /**
+   * @generated from field: repeated string names = 1007;
+   */
+  names: string[];
+
+  /**
+   * @generated from field: repeated string keys = 1008;
+   */
+  keys: string[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.Revocations.
+ * Use `create(RevocationsSchema)` to create a new message.
+ */
+export declare const RevocationsSchema: GenMessage<Revocations>;
+
+/**
+ * Skein's own: what the swarm has yet to learn after a restore. The fields have the numbers that they had in Cluster.
+ *
+ * @generated from message docker.swarmkit.v1.Restore
+ */
+export declare type Restore = Message<"docker.swarmkit.v1.Restore"> & {
+  /**
+   * Set while nodes may run tasks that the store does not know. The ID of one of those nodes.
+   *
+   * @generated from field: string awaited_node = 1010;
+   */
+  awaitedNode: string;
+
+  /**
+   * The nodes that have not listed their volumes yet. `ID/VOLUME` if only its disk is missing.
+   *
+   * @generated from field: repeated string unheard = 1014;
+   */
+  unheard: string[];
+
+  /**
+   * The volumes for which the user has chosen a copy while nodes were unheard.
+   *
+   * @generated from field: repeated string chosen_volumes = 1015;
+   */
+  chosenVolumes: string[];
+
+  /**
+   * The host names of the nodes that joined after the backup, by node ID.
+   *
+   * @generated from field: map<string, string> forgotten_nodes = 1040;
+   */
+  forgottenNodes: { [key: string]: string };
+
+  /**
+   * Set until those nodes have had the time to call.
+   *
+   * @generated from field: bool awaits_forgotten_nodes = 1041;
+   */
+  awaitsForgottenNodes: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.Restore.
+ * Use `create(RestoreSchema)` to create a new message.
+ */
+export declare const RestoreSchema: GenMessage<Restore>;
 
 /**
  * Skein's own: a service that has written to some data.
@@ -1504,7 +1485,7 @@ export declare type HttpsSettings = Message<"docker.swarmkit.v1.HttpsSettings"> 
 export declare const HttpsSettingsSchema: GenMessage<HttpsSettings>;
 
 /**
- * Skein's own: the data of the internal secret that the swarm keeps for a name in skein.https. Keys and chains are PEM.
+ * Skein's own: the certificate of a name in skein.https. Keys and chains are PEM.
  *
  * @generated from message docker.swarmkit.v1.NameRecord
  */
@@ -1542,6 +1523,11 @@ export declare type NameRecord = Message<"docker.swarmkit.v1.NameRecord"> & {
    * @generated from field: bool is_requested = 6;
    */
   isRequested: boolean;
+
+  /**
+   * @generated from field: string name = 1070;
+   */
+  name: string;
 };
 
 /**

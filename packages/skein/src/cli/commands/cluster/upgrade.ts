@@ -74,6 +74,8 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
     ...doctorObstacles(report),
   ];
   const notes = due.length === 0 ? ['all hosts have this version already'] : [];
+  const converter = converterAmong(due);
+  if (converter) notes.push(noWayBack(converter));
   if (!announce(context, { steps, notes, obstacles }, isDryRun)) return;
   if (due.length === 0) {
     await resumably(context, () => settlePath(context, manager, servers, dataPath));
@@ -138,12 +140,23 @@ async function upgradeHost(
   return report;
 }
 
+/** @returns the last manager that leaves 0.5.0. The store then converts itself. */
+const converterAmong = (due: readonly Member[]): Member | undefined =>
+  due.findLast(({ node, facts, deb }) => isManager(node) && has050(facts.installed) && !has050(deb.version));
+const has050 = (version: string): boolean => version.startsWith('0.5.0');
+
+const noWayBack = ({ server }: Member): string =>
+  `once the new version runs on ${server.name}, the swarm's store has a new format: a manager can then go back to 0.5.0 only as a worker, or with the saved state`;
+
 function stoppedAt(member: Member, due: readonly Member[], cause: CommandError): CommandError {
   const later = due.slice(due.indexOf(member) + 1).map(({ server }) => server.name);
+  const back = `install ${member.facts.installed} there with "apt install --allow-downgrades FILE". See ${packageDirectory} for the file.`;
   const lines = [
     `The upgrade has stopped at ${member.server.name}${later.length > 0 ? `, and has not touched ${later.join(', ')}` : ''}.`,
     cause.message,
-    `To go back, install ${member.facts.installed} there with "apt install --allow-downgrades FILE". See ${packageDirectory} for the file.`,
+    ...(member === converterAmong(due)
+      ? [`Note that ${noWayBack(member)}.`, `If it has not run there yet, ${back}`]
+      : [`To go back, ${back}`]),
   ];
   return new CommandError(lines.join('\n'), 1, { cause });
 }

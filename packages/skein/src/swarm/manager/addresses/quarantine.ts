@@ -1,7 +1,15 @@
 import type { Clock } from '../../../base/index.ts';
 import { formatSubnet, parseSubnet } from '../../../base/network/subnet.ts';
 import type { Network, NetworkAttachment, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import type { Note, ReadTransaction, Store, StoreEvent, TableName, Tables } from '../../store/index.ts';
+import {
+  isSwarmkitTable,
+  type Note,
+  type ReadTransaction,
+  type Store,
+  type StoreEvent,
+  type TableName,
+  type Tables,
+} from '../../store/index.ts';
 import { createdMs, isAlive } from '../model/tasks.ts';
 import { parseVxlanIds, vxlanIdsOption } from './vxlan.ts';
 
@@ -147,8 +155,9 @@ export class Quarantine implements Disposable {
 }
 
 /** @returns the values that an object lost in a commit. */
-function freedValues({ action, table, object, previous }: StoreEvent): AllocatedValue[] {
-  if (!previous) return [];
+function freedValues(event: StoreEvent): AllocatedValue[] {
+  const { action, table, object, previous } = event as StoreEvent<TableName>;
+  if (!previous || !isSwarmkitTable(table)) return [];
   if (action === 'update' && table === 'node' && keepsAttachments(previous as Node, object as Node)) return [];
   const kept = new Set(action === 'delete' ? [] : valuesOf(table, object).map(noteKey));
   return valuesOf(table, previous).filter((allocated) => !kept.has(noteKey(allocated)));

@@ -3,13 +3,14 @@
  * these *forgotten* tasks when it gets its assignments, and is *clear* when they have gone. Until all nodes are clear, no task
  * with an address on an overlay network goes to a node. Addresses are allocated as usual: nothing uses them before that.
  *
- * `Cluster.awaited_node` is set during the wait. A new leader that finds it asks all nodes again.
+ * `Restore.awaited_node` is set during the wait. A new leader that finds it asks all nodes again.
  */
 import type { PresentTasks } from '../../../base/swarmkit/gen/dispatcher_pb.js';
-import type { Cluster, Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction, Store, StoreEvent, WriteTransaction } from '../../store/index.ts';
+import type { ReadTransaction, Store, WriteTransaction } from '../../store/index.ts';
 import { Loop, type LoopContext, type LoopTask } from '../model/loop.ts';
+import { changeRestore, restoreIn } from '../model/restore.ts';
 import { explainWait, isOnNode, isWanted, stateOf } from '../model/tasks.ts';
 import { overlayNetworks } from './attachments.ts';
 
@@ -24,21 +25,17 @@ export const restoreWaitMs = {
 const pollMs = 100;
 const reasonStart = 'the swarm was restored: ';
 
-const awaitedIn = (tx: ReadTransaction): string => tx.list('cluster')[0]?.awaitedNode ?? '';
+const awaitedIn = (tx: ReadTransaction): string => restoreIn(tx).awaitedNode;
 const nameOf = ({ id, description }: Node): string => description?.hostname || id;
 
 function setAwaited(tx: WriteTransaction, awaitedNode: string): void {
-  const [cluster] = tx.list('cluster');
-  if (cluster && cluster.awaitedNode !== awaitedNode) tx.update('cluster', { ...cluster, awaitedNode });
+  if (awaitedIn(tx) !== awaitedNode) changeRestore(tx, { awaitedNode });
 }
 
 /** Call it before the leader starts. */
 export function beginRestoreWait(store: Store, ownNodeId: string): void {
   store.update((tx) => setAwaited(tx, ownNodeId));
 }
-
-export const endsRestoreWait = ({ table, object, previous }: StoreEvent): boolean =>
-  table === 'cluster' && !(object as Cluster).awaitedNode && Boolean((previous as Cluster | undefined)?.awaitedNode);
 
 /** @returns why a task may not go to a node yet, or undefined. */
 export function restoreObstacle(tx: ReadTransaction, task: Task): string | undefined {

@@ -9,7 +9,7 @@ import { formatUnlockKey, parseUnlockKey } from '../../keys/index.ts';
 import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { defaultSubnetSize, withFurtherPools } from '../addresses/index.ts';
 import { nextRootCa, withoutAuthority } from '../members/ca/index.ts';
-import { beginChange, currentPath, encryptNetworks, runningChange } from '../members/data-path/index.ts';
+import { beginChange, currentPath, encryptNetworks, lastChange, runningChange } from '../members/data-path/index.ts';
 import { unlockKeyOf, updateUnlockKey, withKnownKey } from '../members/unlock-key.ts';
 import { startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
@@ -55,16 +55,17 @@ export function clusterControl({ store, dataPath }: ControlOptions): Pick<Contro
         const defaultAddressPool = withFurtherPools(stored, addressPools);
         const change = beginChange(tx, stored, path);
         const choice = path.wireguard !== undefined && { hasChosenVxlan: !path.wireguard };
-        const next = { ...stored, defaultAddressPool, ...choice, ...(change && { dataPathChange: change }) };
+        const next = { ...stored, defaultAddressPool, ...choice };
+        if (change) tx.setRows('dataPathChange', [change]);
         if (!equals(ClusterSchema, stored, next)) tx.update('cluster', next);
         return change?.id ?? '';
       }),
     encryptNetworks: (refusal, signal) => encryptNetworks(store, refusal, signal),
     dataPathChange: () => {
-      const cluster = store.view(theCluster);
-      if (runningChange(cluster) === undefined) return { change: cluster.dataPathChange, awaited: [] };
+      const change = store.view(lastChange);
+      if (store.view(runningChange) === undefined) return { change, awaited: [] };
       if (dataPath === undefined) throw new NotLeader();
-      return { change: cluster.dataPathChange, awaited: dataPath.awaited() };
+      return { change, awaited: dataPath.awaited() };
     },
     unlockKey: () => {
       const found = unlockKeyOf(store.view(theCluster));

@@ -1,46 +1,47 @@
-/** Keeps the roles of ssh keys in the cluster object. */
-import { clone, equals } from '@bufbuild/protobuf';
+/** Keeps the roles of ssh keys. */
+import { clone, create, equals } from '@bufbuild/protobuf';
 import { SkeinError } from '../../../base/index.ts';
 import { beyondGrant, stackLabel, withGivenVolumes, withGrantedEgress } from '../../../base/policy/index.ts';
-import { type Cluster, type Grant, type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type Grant, RevocationsSchema, type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { labelsOf, nameOf } from '../addresses/policy.ts';
-import { theCluster } from './cluster.ts';
 import type { ControlOptions } from './options.ts';
 import { checkServicePolicy } from './policy.ts';
-import type { Control } from './types.ts';
+import type { Control, Grants } from './types.ts';
 
 const maximumGrants = 1_000;
 
 /** @returns the grants that have the stack, the latest one first. */
 export const grantsOfStack = (tx: ReadTransaction, stack: string): Grant[] =>
-  (tx.list('cluster')[0]?.grants ?? []).filter(({ stacks }) => stacks.includes(stack)).reverse();
+  tx
+    .rows('grant')
+    .filter(({ stacks }) => stacks.includes(stack))
+    .reverse();
 
 export function grantControl({ store }: ControlOptions): Pick<Control, 'grants' | 'grant' | 'revoke'> {
   return {
-    grants: () => store.view(theCluster),
+    grants: () => store.view(grantsIn),
     grant: (grant) =>
       store.update((tx) => {
-        const earlier = theCluster(tx).grants.find(({ name }) => name === grant.name);
-        const cluster = withRevoked(theCluster(tx), grant.name, []);
-        const holder = cluster.grants.find(({ key }) => key === grant.key);
+        const earlier = tx.rows('grant').find(({ name }) => name === grant.name);
+        const rest = withRevoked(grantsIn(tx), grant.name, []);
+        const holder = rest.grants.find(({ key }) => key === grant.key);
         if (holder)
           throw new SkeinError(
             'Conflict',
             `the key ${grant.key} has the grant ${holder.name} already: revoke that, or use a key of its own`,
           );
-        if (cluster.grants.length >= maximumGrants)
+        if (rest.grants.length >= maximumGrants)
           throw new SkeinError('ResourceExhausted', `the swarm has ${maximumGrants} grants already: revoke one`);
-        tx.update('cluster', {
-          ...cluster,
-          grants: [...cluster.grants, grant],
-          revokedNames: cluster.revokedNames.filter((name) => name !== grant.name),
-          revokedKeys: cluster.revokedKeys.filter((key) => key !== grant.key),
+        storeGrants(tx, {
+          grants: [...rest.grants, grant],
+          revokedNames: rest.revokedNames.filter((name) => name !== grant.name),
+          revokedKeys: rest.revokedKeys.filter((key) => key !== grant.key),
         });
         for (const service of tx.list('service'))
           if (grant.stacks.includes(labelsOf(service)[stackLabel] ?? '')) applyGrant(tx, service, grant, earlier);
       }),
-    revoke: (name, keys) => store.update((tx) => tx.update('cluster', withRevoked(theCluster(tx), name, keys))),
+    revoke: (name, keys) => store.update((tx) => storeGrants(tx, withRevoked(grantsIn(tx), name, keys))),
   };
 }
 
@@ -65,15 +66,24 @@ function applyGrant(tx: WriteTransaction, stored: Service, grant: Grant, earlier
   tx.update('service', service);
 }
 
-function withRevoked(cluster: Cluster, name: string, keys: readonly string[]): Cluster {
-  const own = cluster.grants.filter((grant) => grant.name === name);
-  const grants = cluster.grants.filter((grant) => grant.name !== name);
+function grantsIn(tx: ReadTransaction): Grants {
+  const { names = [], keys = [] } = tx.rows('revocations')[0] ?? {};
+  return { grants: tx.rows('grant'), revokedNames: names, revokedKeys: keys };
+}
+
+function storeGrants(tx: WriteTransaction, { grants, revokedNames, revokedKeys }: Grants): void {
+  tx.setRows('grant', grants);
+  tx.setRows('revocations', [create(RevocationsSchema, { names: revokedNames, keys: revokedKeys })]);
+}
+
+function withRevoked(before: Grants, name: string, keys: readonly string[]): Grants {
+  const own = before.grants.filter((grant) => grant.name === name);
+  const grants = before.grants.filter((grant) => grant.name !== name);
   // A forgotten line may have a key that belongs to another grant by now.
   const free = keys.filter((key) => !grants.some((grant) => grant.key === key));
   return {
-    ...cluster,
     grants,
-    revokedNames: [...new Set([...cluster.revokedNames, name])],
-    revokedKeys: [...new Set([...cluster.revokedKeys, ...own.map(({ key }) => key), ...free])],
+    revokedNames: [...new Set([...before.revokedNames, name])],
+    revokedKeys: [...new Set([...before.revokedKeys, ...own.map(({ key }) => key), ...free])],
   };
 }

@@ -1,13 +1,13 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../../base/index.ts';
+import { hasFeature, RpcError } from '../../../base/index.ts';
 import { type Cluster, ClusterSchema, type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type NodeSpec, NodeSpec_Membership, NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReplicationMember } from '../../replication/index.ts';
-import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { type ReplicationMember, tooOldToManage } from '../../replication/index.ts';
+import { hasTables, type ReadTransaction, type WriteTransaction } from '../../store/index.ts';
 import { dropForgottenNodes } from '../data/roll-call.ts';
-import { givenUp, isDraining } from '../goals/drain/index.ts';
+import { giveUpDrain, runningDrain, storeDrain } from '../goals/drain/index.ts';
 import { orphanTasks } from '../goals/index.ts';
 import { issuedDates } from '../members/ca/index.ts';
 import { canLoseManager, checkCanManage } from '../members/group/requirements.ts';
@@ -34,8 +34,9 @@ export function nodeControl({
         const node = clone(NodeSchema, get(tx, 'node', id));
         checkRoleChange(tx, node, spec, members());
         startFrom(node, version);
-        if (isDraining(node) && spec.availability !== node.spec?.availability)
-          Object.assign(node, givenUp(tx, node, "the node's availability was changed"));
+        const drain = runningDrain(tx, id);
+        if (drain && spec.availability !== node.spec?.availability)
+          giveUpDrain(tx, drain, "the node's availability was changed", false);
         node.spec = clone(NodeSpecSchema, spec);
         node.spec.membership = node.spec.membership || NodeSpec_Membership.ACCEPTED;
         tx.update('node', node);
@@ -53,6 +54,7 @@ export function nodeControl({
           throw new RpcError('FailedPrecondition', `node ${id} is not down and can't be removed`);
         shutOut(tx, node, now());
         orphanTasks(tx, id, nodeDeletedMessage, now());
+        storeDrain(tx, id);
         tx.delete('node', id);
       }),
     removeForgottenNode: (reference) =>
@@ -79,6 +81,7 @@ function checkRoleChange(tx: ReadTransaction, node: Node, spec: NodeSpec, member
   if (before === after) return;
   if (after === NodeRole.MANAGER) {
     checkCanManage(node, tx.list('node'));
+    if (hasTables(tx) && !hasFeature(node, 'tables')) throw tooOldToManage(node.description?.hostname ?? node.id);
     return;
   }
   const managers = tx.list('node').filter(({ role }) => role === NodeRole.MANAGER);

@@ -21,7 +21,7 @@ import {
   type RootCA,
   TaskDefaultsSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import type { Store, WriteTransaction } from '../../store/index.ts';
+import { beginWithTables, type Store, type WriteTransaction } from '../../store/index.ts';
 import {
   allocateNetwork,
   checkAddressPools,
@@ -100,6 +100,7 @@ export function createClusterObjects(store: Store, options: NewCluster): Cluster
     if (cluster.rootCa) cluster.rootCa.lastForcedRotation = cluster.spec?.caConfig?.forceRotate ?? 0n;
     createBootstrapKeys(cluster);
     updateUnlockKey(cluster, false);
+    beginWithTables(tx);
     tx.create('cluster', cluster);
     createFirstManager(tx, options);
     createIngress(tx, options.allocation);

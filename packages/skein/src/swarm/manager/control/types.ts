@@ -141,7 +141,11 @@ export interface Control {
   removeConfig(id: string): void;
 }
 
-export type Grants = Pick<Cluster, 'grants' | 'revokedNames' | 'revokedKeys'>;
+export interface Grants {
+  readonly grants: readonly Grant[];
+  readonly revokedNames: string[];
+  readonly revokedKeys: string[];
+}
 
 /** Nodes are given by name or ID. `From` is '' unless the volume is valid on several nodes. */
 export interface Relocation {

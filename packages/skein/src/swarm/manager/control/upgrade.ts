@@ -15,6 +15,7 @@ import type { ReadTransaction, Store, WriteTransaction } from '../../store/index
 import { followsVolumesDefault, mountsOf, serviceName } from '../data/data.ts';
 import { holdersOf, rivalsOf } from '../data/writers/rivals.ts';
 import { rebalancing } from '../goals/rebalance/index.ts';
+import { lastChange } from '../members/data-path/index.ts';
 import { isServing, isUpdating } from '../model/tasks.ts';
 import { enqueue } from '../replacement/queue.ts';
 
@@ -38,8 +39,7 @@ export function upgradeSwarm(store: Store, logger: Logger, hostBeganWithWait: bo
     const waitsForVolumes = cluster.waitsForVolumes || !hasChosenFollow(tx, cluster, hostBeganWithWait);
     const concerned = tx.list('service').filter((service) => followsVolumesDefault(tx, service));
     // 0.5.0 recorded no choice of the data path, but only a user leaves WireGuard.
-    const hasChosenVxlan =
-      cluster.hasChosenVxlan || (!cluster.wireguard && cluster.dataPathChange?.from?.wireguard === true);
+    const hasChosenVxlan = cluster.hasChosenVxlan || (!cluster.wireguard && lastChange(tx)?.from?.wireguard === true);
     tx.update('cluster', { ...cluster, waitsForVolumes, hasChosenVxlan, defaultsRelease: upgradedTo });
     return waitsForVolumes === cluster.waitsForVolumes ? [] : concerned.map(serviceName);
   });

@@ -1,4 +1,4 @@
-/** The swarm's record of where the slots' data is. It is part of the cluster's object, so it outlives services and nodes. */
+/** The swarm's record of where the slots' data is. It outlives services and nodes. */
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import type { Successor } from '../../../base/containers/volume-identity.ts';
 import {
@@ -12,11 +12,11 @@ import {
   type VolumeMove,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { VolumeKind } from '../../spec/index.ts';
-import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../store/index.ts';
 
 export { Kind, Need, Phase, Role, State };
 
-/** About 1.3 MB, which is what several managers can store at once. */
+/** About 1.3 MB. All of them fit into one transaction. */
 export const maximumClaims = 6_000;
 
 export const kinds: Readonly<Record<VolumeKind, Kind>> = { local: Kind.LOCAL, mounted: Kind.MOUNTED, free: Kind.FREE };
@@ -33,6 +33,10 @@ export const unknownUser = 'removed';
 /** The same for a copy that only another copy's disk names. A move may have failed before that copy arrived. */
 export const unseenUser = 'unseen';
 
+/** @returns whether the event changes what the swarm knows about its data. */
+export const concernsData = ({ table }: StoreEvent): boolean =>
+  table === 'claim' || table === 'move' || table === 'writer' || table === 'restore';
+
 export interface Claims {
   readonly all: readonly VolumeClaim[];
   ofSlot(service: string, slot: bigint): readonly VolumeClaim[];
@@ -44,7 +48,7 @@ export interface Claims {
 const indexes = new WeakMap<readonly VolumeClaim[], Claims>();
 
 export function claimsIn(tx: ReadTransaction): Claims {
-  const all = tx.list('cluster')[0]?.volumeClaims ?? [];
+  const all = tx.rows('claim');
   const known = indexes.get(all);
   if (known) return known;
   const [bySlot, byVolume] = [Map.groupBy(all, slotName), Map.groupBy(all, ({ volume }) => volume)];
@@ -159,18 +163,14 @@ function withNewerInherited(before: Claims, claims: readonly VolumeClaim[]): Vol
   });
 }
 
-/** Stores the claims, unless they are the stored ones. Beyond the limit, the oldest ones of removed services go first. */
+/** Beyond the limit, the oldest ones of removed services go first. */
 export function writeClaims(tx: WriteTransaction, wanted: readonly VolumeClaim[]): void {
   const claims = withNewerInherited(claimsIn(tx), wanted);
-  const [cluster] = tx.list('cluster');
-  const stored = cluster?.volumeClaims ?? [];
-  if (!cluster || (claims.length === stored.length && claims.every((claim, index) => claim === stored[index]))) return;
   const surplus = claims.length - maximumClaims;
   const dropped = new Set(
     surplus > 0 ? claims.filter(({ service }) => !tx.findByName('service', service)).slice(0, surplus) : [],
   );
-  const volumeClaims = claims.filter((claim) => !dropped.has(claim)).slice(0, maximumClaims);
-  tx.update('cluster', { ...cluster, volumeClaims });
+  tx.setRows('claim', claims.filter((claim) => !dropped.has(claim)).slice(0, maximumClaims));
 }
 
 export const changeClaims = (
@@ -178,7 +178,7 @@ export const changeClaims = (
   change: (claim: VolumeClaim) => VolumeClaim | readonly VolumeClaim[],
 ): void => writeClaims(tx, claimsIn(tx).all.flatMap(change));
 
-export const movesIn = (tx: ReadTransaction): readonly VolumeMove[] => tx.list('cluster')[0]?.volumeMoves ?? [];
+export const movesIn = (tx: ReadTransaction): readonly VolumeMove[] => tx.rows('move');
 export const copiedBy = ({ volumes, leftBehind }: VolumeMove): string[] =>
   volumes.filter((each) => !leftBehind.includes(each));
 export const isUnderWay = ({ phase }: VolumeMove): boolean => phase < Phase.DONE;
@@ -195,9 +195,7 @@ const keptMoves = 20;
 
 /** Changes a move. Nothing else writes the list. */
 export function writeMove(tx: WriteTransaction, move: VolumeMove): void {
-  const [cluster] = tx.list('cluster');
-  if (!cluster) return;
-  const all = [...cluster.volumeMoves.filter(({ id }) => id !== move.id), move];
+  const all = [...movesIn(tx).filter(({ id }) => id !== move.id), move];
   const ended = all.filter((each) => !isUnderWay(each)).slice(-keptMoves);
-  tx.update('cluster', { ...cluster, volumeMoves: [...ended, ...all.filter(isUnderWay)] });
+  tx.setRows('move', [...ended, ...all.filter(isUnderWay)]);
 }

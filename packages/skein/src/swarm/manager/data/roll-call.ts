@@ -6,24 +6,25 @@
  * until its host has joined again or the user has removed it.
  */
 import { hasFeature } from '../../../base/index.ts';
-import type { Cluster, Node } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { changeRestore, restoreIn } from '../model/restore.ts';
 import { isPath, nodeName } from './claims.ts';
 
 /** One entry stops the tasks, and the other nodes call again. */
 const maximumForgotten = 100;
 
 const forgottenIn = (tx: ReadTransaction): [id: string, hostname: string][] =>
-  Object.entries(tx.list('cluster')[0]?.forgottenNodes ?? {});
+  Object.entries(restoreIn(tx).forgottenNodes);
 
 /** A host that joins again gets another ID. */
 const isHostOf = (node: Node | undefined, hostname: string): boolean => node?.description?.hostname === hostname;
 
-/** @returns the entries of `Cluster.unheard` that still count. Nodes of dockerd and of 0.3.0 have no identities to tell. */
+/** @returns the entries of `Restore.unheard` that still count. Nodes of dockerd and of 0.3.0 have no identities to tell. */
 function entriesIn(tx: ReadTransaction): string[] {
   const rejoined = forgottenIn(tx).flatMap(([, name]) => tx.list('node').filter((node) => isHostOf(node, name)));
-  return [...new Set([...(tx.list('cluster')[0]?.unheard ?? []), ...rejoined.map(({ id }) => id)])].filter((entry) =>
+  return [...new Set([...restoreIn(tx).unheard, ...rejoined.map(({ id }) => id)])].filter((entry) =>
     hasFeature(tx.get('node', nodeOf(entry)) ?? {}, 'volume-identity'),
   );
 }
@@ -34,28 +35,22 @@ const covers = (entry: string, volume: string): boolean => !entry.includes('/') 
 export const unheardNodes = (tx: ReadTransaction, volume?: string): string[] =>
   entriesIn(tx).flatMap((entry) => (volume === undefined || covers(entry, volume) ? nodeOf(entry) : []));
 
-type RollCall = Pick<Cluster, 'unheard' | 'chosenVolumes' | 'forgottenNodes' | 'awaitsForgottenNodes'>;
-
-function write(tx: WriteTransaction, fields: Partial<RollCall>): void {
-  for (const cluster of tx.list('cluster')) tx.update('cluster', { ...cluster, ...fields });
-}
-
 export function beginRollCall(tx: WriteTransaction): void {
-  write(tx, { unheard: tx.list('node').map(({ id }) => id), chosenVolumes: [], awaitsForgottenNodes: true });
+  changeRestore(tx, { unheard: tx.list('node').map(({ id }) => id), chosenVolumes: [], awaitsForgottenNodes: true });
 }
 
-export const awaitsForgottenNodes = (tx: ReadTransaction): boolean =>
-  tx.list('cluster')[0]?.awaitsForgottenNodes ?? false;
-export const endWaitForForgottenNodes = (tx: WriteTransaction): void => write(tx, { awaitsForgottenNodes: false });
+export const awaitsForgottenNodes = (tx: ReadTransaction): boolean => restoreIn(tx).awaitsForgottenNodes;
+export const endWaitForForgottenNodes = (tx: WriteTransaction): void =>
+  changeRestore(tx, { awaitsForgottenNodes: false });
 
 /** A node that the store lacks has called with a certificate of this swarm. */
 export function noteForgottenNode(tx: WriteTransaction, id: string, description: Node['description']): void {
   const [cluster] = tx.list('cluster');
-  if (!cluster || Object.hasOwn(cluster.blacklistedCertificates, id) || Object.hasOwn(cluster.forgottenNodes, id))
-    return;
+  const { forgottenNodes } = restoreIn(tx);
+  if (!cluster || Object.hasOwn(cluster.blacklistedCertificates, id) || Object.hasOwn(forgottenNodes, id)) return;
   if (!description || !hasFeature({ description }, 'volume-identity') || forgottenIn(tx).length >= maximumForgotten)
     return;
-  write(tx, { forgottenNodes: { ...cluster.forgottenNodes, [id]: description.hostname || id } });
+  changeRestore(tx, { forgottenNodes: { ...forgottenNodes, [id]: description.hostname || id } });
 }
 
 /** @param reference an ID or a host name. @returns the IDs of the forgotten nodes that no task waits for any more. */
@@ -63,7 +58,7 @@ export function dropForgottenNodes(tx: WriteTransaction, reference: string | und
   const { dropped = [], kept = [] } = Object.groupBy(forgottenIn(tx), (entry) =>
     entry.some((each) => each === reference) ? 'dropped' : 'kept',
   );
-  if (dropped.length > 0) write(tx, { forgottenNodes: Object.fromEntries(kept) });
+  if (dropped.length > 0) changeRestore(tx, { forgottenNodes: Object.fromEntries(kept) });
   return dropped.map(([id]) => id);
 }
 
@@ -76,19 +71,19 @@ export function noteAnswer(tx: WriteTransaction, nodeId: string, { missingDisks 
       ? missing.flatMap((volume) => (covers(entry, volume) ? `${nodeId}/${volume}` : []))
       : entry,
   );
-  if (unheard.join() !== before.join()) write(tx, { unheard });
+  if (unheard.join() !== before.join()) changeRestore(tx, { unheard });
   dropForgottenNodes(tx, tx.get('node', nodeId)?.description?.hostname);
 }
 
 export function noteChoice(tx: WriteTransaction, volumes: readonly string[]): void {
-  const chosen = tx.list('cluster')[0]?.chosenVolumes ?? [];
+  const chosen = restoreIn(tx).chosenVolumes;
   const isOn = unheardNodes(tx).length + forgottenIn(tx).length > 0 || awaitsForgottenNodes(tx);
-  if (isOn) write(tx, { chosenVolumes: [...new Set([...chosen, ...volumes])] });
+  if (isOn) changeRestore(tx, { chosenVolumes: [...new Set([...chosen, ...volumes])] });
 }
 
 /** @returns why no copy of the volume can be trusted yet, or undefined. */
 export function rollCallObstacle(tx: ReadTransaction, volume: string): string | undefined {
-  if (tx.list('cluster')[0]?.chosenVolumes.includes(volume)) return undefined;
+  if (restoreIn(tx).chosenVolumes.includes(volume)) return undefined;
   const doubt = `volume ${volume} may have a newer copy on a node`;
   const otherwise = `To go on without it: "skein volume assign ${volume} NODE"`;
   const [first, ...others] = unheardNodes(tx, volume).map((id) => nodeName(tx, id));

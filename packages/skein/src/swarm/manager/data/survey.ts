@@ -120,7 +120,8 @@ export class Survey implements Disposable {
     let basis = this.#basis(nodeId);
     try {
       // A volume that appears meanwhile is not in the answer.
-      const before = store.view((tx) => new Set(claimsIn(tx).all.filter((claim) => !moveOf(tx, claim.volume, nodeId))));
+      const asked = store.view(claimsIn);
+      const open = store.view((tx) => asked.all.filter((claim) => !moveOf(tx, claim.volume, nodeId)));
       const donors = store
         .view((tx) => donorsOn(tx, nodeId))
         .map(({ id, serviceId, serviceAnnotations, slot }) => ({
@@ -136,6 +137,8 @@ export class Survey implements Disposable {
       });
       this.#stop.signal.throwIfAborted();
       const isCurrent = basis === this.#basis(nodeId);
+      // A claim may depend on any other, so the answer corrects none if one has changed meanwhile.
+      const before = new Set(store.view(claimsIn) === asked ? open : []);
       const marks = store.update((tx) => correctClaims(tx, nodeId, inventory, before));
       if (isCurrent) basis = this.#basis(nodeId);
       this.#seen.add(nodeId);

@@ -5,6 +5,7 @@ import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import { byRecency, donorsOn, hasRun, mayHaveSlotVolumes, runs } from '../data/adoption.ts';
 import {
   claimsIn,
+  concernsData,
   isCurrent,
   isOrdered,
   isSettled,
@@ -57,7 +58,7 @@ export class ClaimRecorder implements LoopTask {
         this.#begun.push(object as Task);
     this.#seeksDonors ||= events.some(mayReveal);
     for (const { object } of events.filter(hasReturned)) this.#returned.add(object.id);
-    const hasClaims = events.some(({ table }) => table === 'cluster');
+    const hasClaims = events.some(concernsData);
     return this.#begun.length > 0 || this.#seeksDonors || this.#returned.size > 0 || hasClaims;
   }
 

@@ -75,7 +75,7 @@ export class TaskRecall implements LoopTask {
   }
 
   notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table }) => table === 'cluster');
+    return events.some(({ table }) => table === 'claim');
   }
 
   run(): undefined {

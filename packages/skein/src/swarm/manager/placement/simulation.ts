@@ -107,5 +107,6 @@ function withServices(tx: ReadTransaction, services: readonly Service[]): ReadTr
     unassignedTasks: () => tx.unassignedTasks(),
     onNetwork: (table, networkId) => tx.onNetwork(table, networkId),
     networksInUse: (table) => tx.networksInUse(table),
+    rows: (table) => tx.rows(table),
   };
 }

@@ -3,7 +3,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../addresses/index.ts';
 import { restoreObstacle } from '../addresses/restore-wait.ts';
-import { claimsIn, Role } from '../data/claims.ts';
+import { claimsIn, concernsData, Role } from '../data/claims.ts';
 import { mountedBy, slotSpecOf } from '../data/data.ts';
 import { expectedOfGlobal } from '../data/expected.ts';
 import type { Survey } from '../data/survey.ts';
@@ -174,8 +174,9 @@ function waitsForNode(task: Task): boolean {
  * @returns whether a commit can change what is schedulable: a change of a node, a task that becomes pending, ends or is
  * no longer wanted, a network that grows, a service that frees its virtual IPs, or a volume that moves.
  */
-function concernsScheduling({ table, action, object, previous }: StoreEvent): boolean {
-  if (table === 'node' || table === 'cluster') return true;
+function concernsScheduling(event: StoreEvent): boolean {
+  const { table, action, object, previous } = event;
+  if (table === 'node' || table === 'cluster' || concernsData(event)) return true;
   if (table === 'network' || table === 'service') return action !== 'create';
   if (table !== 'task') return false;
   const task = object as Task;

@@ -6,6 +6,7 @@ import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
+import { concernsData } from '../data/claims.ts';
 import { everFailsOver } from '../data/failover.ts';
 import type { LoopContext, LoopTask } from '../model/loop.ts';
 import { isOutdated, isServing, templateOf } from '../model/tasks.ts';
@@ -45,7 +46,7 @@ export class Spares implements LoopTask {
   }
 
   notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table }) => table !== 'network' && table !== 'secret' && table !== 'config');
+    return events.some((event) => ['cluster', 'node', 'service', 'task'].includes(event.table) || concernsData(event));
   }
 
   run(): number | undefined {

@@ -21,7 +21,7 @@ import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type WeightedPeer, WeightedPeerSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
-import { endsRestoreWait, type RestoreWait } from '../addresses/restore-wait.ts';
+import type { RestoreWait } from '../addresses/restore-wait.ts';
 import { noteForgottenNode } from '../data/roll-call.ts';
 import { Fences } from '../data/writers/fences.ts';
 import { ProxyFeed } from '../goals/https/index.ts';
@@ -155,7 +155,7 @@ export class Dispatcher {
     if (events.some(concernsAllSessions)) for (const wakeup of this.#sessionStreams.all()) wakeup.notify();
     for (const event of events) {
       if (event.table === 'task') this.#noticeTask(event as StoreEvent<'task'>);
-      if (endsRestoreWait(event)) this.#sendWithheld();
+      if (event.table === 'restore') this.#sendWithheld();
       if (event.table !== 'node') continue;
       for (const wakeup of this.#sessionStreams.of(event.object.id)) wakeup.notify();
       if (event.action === 'delete') this.#removed(event.object.id);
@@ -476,7 +476,7 @@ function managersOf(transaction: ReadTransaction): WeightedPeer[] {
 
 /** @returns whether an event may change every Session message: keys and root of the cluster, managers, tunnels. */
 function concernsAllSessions(event: StoreEvent): boolean {
-  if (event.table !== 'node') return event.table === 'cluster';
+  if (event.table !== 'node') return event.table === 'cluster' || event.table === 'dataPathChange';
   const { action, object, previous } = event as StoreEvent<'node'>;
   const [after, before] = [action === 'delete' ? undefined : object.managerStatus, previous?.managerStatus];
   return after?.addr !== before?.addr || after?.leader !== before?.leader || concernsTunnels(event);

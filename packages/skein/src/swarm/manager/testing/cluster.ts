@@ -113,13 +113,16 @@ export class TestCluster implements AsyncDisposable {
    */
   backUp(): (isNoticed?: boolean) => Promise<void> {
     const tables = ['cluster', 'node', 'service', 'task'] as const;
+    const rowTables = ['claim', 'writer', 'move', 'drain', 'rebalancing', 'restore'] as const;
     const saved = this.store.view((tx) =>
       tables.flatMap((table) => tx.list(table).map((object) => ({ table, object }))),
     );
+    const lists = this.store.view((tx) => rowTables.map((table) => ({ table, rows: tx.rows(table) })));
     return async (isNoticed = true) => {
       await this.#loops[Symbol.asyncDispose]();
       this.store.update((tx) => {
         for (const table of tables) for (const { id } of [...tx.list(table)]) tx.delete(table, id);
+        for (const { table, rows } of lists) tx.setRows(table, rows);
       });
       for (const { table, object } of saved) {
         this.#createdMs = createdMs(object);

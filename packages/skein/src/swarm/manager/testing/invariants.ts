@@ -36,7 +36,8 @@ export function watchSafety(cluster: { store: Pick<Store, 'view' | 'watch'>; fai
       portsAreUnique(all);
       nodesAreNotOverfull(all);
       for (const { object, previous } of events)
-        if (isTask(object) && isOnNode(object) && !(previous && isOnNode(previous as Task))) isWithinLimit(all, object);
+        if ('meta' in object && isTask(object) && isOnNode(object) && !(previous && isOnNode(previous as Task)))
+          isWithinLimit(all, object);
     } catch (error) {
       // The store does not propagate errors of its listeners.
       failures.push(error);

@@ -63,7 +63,7 @@ export class MovingCluster extends TestCluster {
       return true;
     };
     this.store.watch((events) => {
-      if (events.some(({ table }) => table === 'cluster')) this.#check();
+      if (events.some(({ table }) => table === 'claim' || table === 'move')) this.#check();
     });
   }
 

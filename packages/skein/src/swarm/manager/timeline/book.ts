@@ -1,8 +1,8 @@
-/** The timeline in the leader's memory. It folds repeats, keeps the limits, and knows which pages have changed. */
+/** The timeline in the leader's memory. It folds repeats, and keeps the limits. */
 import type { TimelineEntry, TimelineKind } from '../../../base/engine-api/index.ts';
 import { printable } from '../../../base/index.ts';
 
-export const limits = { ageMs: 7 * 24 * 3_600_000, entries: 2_000, page: 20, names: 10 } as const;
+export const limits = { ageMs: 7 * 24 * 3_600_000, entries: 2_000, names: 10 } as const;
 const bytes = { text: 240, detail: 800, name: 64 } as const;
 /** What happens again within this time is a repeat. */
 const repeatMs = 3_600_000;
@@ -11,11 +11,6 @@ const unfolded = 3;
 
 export type Happening = Pick<TimelineEntry, 'Kind' | 'Level' | 'Text'> &
   Partial<Pick<TimelineEntry, 'Detail' | 'Who' | 'Services' | 'Nodes' | 'Stack'>>;
-
-interface Line {
-  readonly page: number;
-  entry: TimelineEntry;
-}
 
 /** @returns printable text of at most so many bytes. */
 export function shortened(text: string, most: number): string {
@@ -40,79 +35,60 @@ function entryOf(happening: Happening, now: number): TimelineEntry {
   };
 }
 
-function largest(lines: readonly Line[], keyOf: (entry: TimelineEntry) => string): readonly Line[] {
-  const groups = [...Map.groupBy(lines, ({ entry }) => keyOf(entry)).values()];
+function largest(entries: readonly TimelineEntry[], keyOf: (entry: TimelineEntry) => string): readonly TimelineEntry[] {
+  const groups = [...Map.groupBy(entries, keyOf).values()];
   return groups.reduce((most, group) => (group.length > most.length ? group : most), []);
 }
 
 export class Book {
-  /** The oldest first. BOUNDED by `trim`. */
-  #lines: Line[];
-  #lastPage: { number: number; room: number };
-  readonly #changed = new Set<number>();
+  #entries: readonly TimelineEntry[];
 
-  /** @param pages in their order. One that cannot be read is undefined, and is never written. */
-  constructor(pages: ReadonlyMap<number, readonly TimelineEntry[] | undefined>) {
-    this.#lines = [...pages].flatMap(([page, entries = []]) => entries.map((entry) => ({ page, entry })));
-    const [number = 0, entries] = [...pages].at(-1) ?? [];
-    this.#lastPage = { number, room: entries ? limits.page - entries.length : 0 };
+  constructor(entries: readonly TimelineEntry[]) {
+    this.#entries = entries;
+  }
+
+  /** The oldest first. It is the same list until something changes. BOUNDED by `trim`. */
+  get entries(): readonly TimelineEntry[] {
+    return this.#entries;
   }
 
   /** @returns false if it only repeats an entry. */
   add(happening: Happening, now: number): boolean {
     const entry = entryOf(happening, now);
     const repeated = this.#repeatedBy(entry, now);
-    if (repeated) {
-      const { Time, Count, Nodes } = repeated.entry;
-      repeated.entry = { ...entry, Time, Count: Count + 1, Nodes: namesOf([...Nodes, ...entry.Nodes]) };
-      this.#changed.add(repeated.page);
-      return false;
+    if (!repeated) {
+      this.#entries = [...this.#entries, entry];
+      return true;
     }
-    if (this.#lastPage.room <= 0) this.#lastPage = { number: this.#lastPage.number + 1, room: limits.page };
-    this.#lastPage.room -= 1;
-    this.#lines.push({ page: this.#lastPage.number, entry });
-    this.#changed.add(this.#lastPage.number);
-    return true;
+    const { Time, Count, Nodes } = repeated;
+    const folded = { ...entry, Time, Count: Count + 1, Nodes: namesOf([...Nodes, ...entry.Nodes]) };
+    this.#entries = this.#entries.with(this.#entries.indexOf(repeated), folded);
+    return false;
   }
 
   /** Beyond the limit, the noisiest source of the most frequent kind loses its oldest entry, so the rest of the week stays. */
   trim(now: number): void {
-    const kept = new Set(this.#lines.filter(({ entry }) => now - Date.parse(entry.Last) <= limits.ageMs));
+    const kept = new Set(this.#entries.filter(({ Last }) => now - Date.parse(Last) <= limits.ageMs));
     while (kept.size > limits.entries) {
       const ofKind = largest([...kept], ({ Kind }) => Kind);
       const [oldest] = largest(ofKind, ({ Services, Nodes }) => Services[0] ?? Nodes[0] ?? '');
       if (oldest) kept.delete(oldest);
     }
-    for (const line of this.#lines) if (!kept.has(line)) this.#changed.add(line.page);
-    this.#lines = [...kept];
+    if (kept.size < this.#entries.length) this.#entries = [...kept];
   }
 
-  /** @returns the pages that the store lacks, by their numbers. */
-  changedPages(): [number, TimelineEntry[]][] {
-    const entriesOf = (number: number) => this.#lines.filter(({ page }) => page === number).map(({ entry }) => entry);
-    return [...this.#changed].map((number) => [number, entriesOf(number)]);
-  }
-
-  get isStored(): boolean {
-    return this.#changed.size === 0;
-  }
-
-  markStored(page: number): void {
-    this.#changed.delete(page);
-  }
-
-  #repeatedBy({ Kind, Text, Detail, Who, Services, Stack }: TimelineEntry, now: number): Line | undefined {
+  #repeatedBy({ Kind, Text, Detail, Who, Services, Stack }: TimelineEntry, now: number): TimelineEntry | undefined {
     // What follows a deployment is news.
-    const deployed = this.#lines.findLastIndex(
-      ({ entry }) => isDeployment(entry.Kind) && Services.includes(entry.Services[0] ?? ''),
+    const deployed = this.#entries.findLastIndex(
+      (entry) => isDeployment(entry.Kind) && Services.includes(entry.Services[0] ?? ''),
     );
-    const same = this.#lines
+    const same = this.#entries
       .slice(Math.max(deployed, 0))
-      .filter(({ entry }) => entry.Text === Text && entry.Kind === Kind && entry.Who === Who && entry.Stack === Stack)
-      .filter(({ entry }) => now - Date.parse(entry.Last) < repeatMs);
+      .filter((entry) => entry.Text === Text && entry.Kind === Kind && entry.Who === Who && entry.Stack === Stack)
+      .filter((entry) => now - Date.parse(entry.Last) < repeatMs);
     const last = same.at(-1);
-    if (isDeployment(Kind)) return last?.entry.Detail === Detail ? last : undefined;
-    const count = same.reduce((sum, { entry }) => sum + entry.Count, 0);
+    if (isDeployment(Kind)) return last?.Detail === Detail ? last : undefined;
+    const count = same.reduce((sum, entry) => sum + entry.Count, 0);
     return /^(finding|node)-/.test(Kind) && count < unfolded ? undefined : last;
   }
 }

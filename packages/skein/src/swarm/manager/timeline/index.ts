@@ -3,6 +3,6 @@
 export { type Happening, shortened } from './book.ts';
 export { stackOf } from './deployments.ts';
 export { nameIn } from './names.ts';
-export { readTimeline } from './pages.ts';
+export { readTimeline } from './read.ts';
 export { Recorder } from './recorder.ts';
 export { alarmsOf, checkWebhook, putAlarms, putDelivery, putWebhook, webhookOf } from './webhook.ts';

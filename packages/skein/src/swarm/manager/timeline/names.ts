@@ -2,7 +2,7 @@
 import { invalid } from '../../../base/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { stackOf } from './deployments.ts';
-import { readTimeline } from './pages.ts';
+import { readTimeline } from './read.ts';
 
 /**
  * @param reference a name, also of something that was removed, or the beginning of an ID.

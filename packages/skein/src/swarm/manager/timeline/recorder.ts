@@ -4,7 +4,6 @@ import { NotLeader, type StoreEvent, type WriteTransaction } from '../../store/i
 import type { LoopContext } from '../model/loop.ts';
 import { Book, type Happening, limits } from './book.ts';
 import { happeningOf } from './happenings.ts';
-import { pagesOf, putPage } from './pages.ts';
 
 /** How long a change waits for others. These limit the writes, however often tasks fail. */
 const delays = { newsMs: 1_000, repeatMs: 60_000, retryMs: 10_000, expiryMs: 3_600_000 } as const;
@@ -16,13 +15,15 @@ export class Recorder implements Disposable {
   readonly #losses: number;
   readonly #unwatch: () => void;
   #timer: { readonly handle: Timer; readonly at: number } | undefined;
+  #stored: Book['entries'];
   #who = '';
   #added = 0;
   #isClosed = false;
 
   constructor(context: LoopContext) {
     this.#context = context;
-    this.#book = new Book(context.store.view(pagesOf));
+    this.#stored = context.store.view((tx) => tx.rows('event'));
+    this.#book = new Book(this.#stored);
     this.#repeats = new RepeatedMessages(context.logger);
     this.#losses = context.store.losses;
     this.#unwatch = context.store.watch((events) => this.#notice(events));
@@ -94,10 +95,8 @@ export class Recorder implements Disposable {
     clock.clearTimeout(this.#timer?.handle);
     this.#timer = undefined;
     this.#book.trim(clock.date());
-    for (const [number, entries] of this.#book.changedPages()) {
-      if (!this.write((tx) => putPage(tx, number, entries))) break;
-      this.#book.markStored(number);
-    }
-    this.#flushWithin(this.#book.isStored ? delays.expiryMs : delays.retryMs);
+    const { entries } = this.#book;
+    if (entries !== this.#stored && this.write((tx) => tx.setRows('event', entries))) this.#stored = entries;
+    this.#flushWithin(entries === this.#stored ? delays.expiryMs : delays.retryMs);
   }
 }

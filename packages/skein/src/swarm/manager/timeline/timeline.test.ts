@@ -4,12 +4,11 @@ import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../base/index.ts';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { ContainerStatusSchema, NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import { putInternal } from '../model/internal-secrets.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 import { limits } from './book.ts';
 import { nameIn } from './names.ts';
-import type { TimelineQuery } from './pages.ts';
-import { readTimeline } from './pages.ts';
+import type { TimelineQuery } from './read.ts';
+import { readTimeline } from './read.ts';
 import { Recorder } from './recorder.ts';
 import { webhookOf } from './webhook.ts';
 
@@ -72,7 +71,7 @@ test('a crash loop is one entry, which is written once a minute', async () => {
   await using cluster = new RecordedCluster();
   let writes = 0;
   cluster.store.watch((events) => {
-    writes += events.filter(({ table }) => table === 'secret').length;
+    writes += events.filter(({ table }) => table === 'event').length;
   });
   cluster.behaviour = () => TaskState.FAILED;
   cluster.deploy(serviceSpec('web', { replicas: 3 }));
@@ -114,18 +113,9 @@ test('a flood pushes out only its own entries, each is short, and all go after a
   assert.ok(Entries.every((entry) => Buffer.byteLength(JSON.stringify(entry)) < 1_500));
   cluster.clock.advance(limits.ageMs + hourMs);
   assert.deepEqual(
-    cluster.store.view((tx) => tx.list('secret')),
+    cluster.store.view((tx) => tx.rows('event')),
     [],
   );
-});
-
-test('a page that cannot be read stays, and is reported', async () => {
-  await using cluster = new RecordedCluster();
-  cluster.store.update((tx) => putInternal(tx, 'skein-timeline/1', Buffer.from('{')));
-  cluster.changeLeader();
-  cluster.deploy(serviceSpec('web'));
-  assert.deepEqual(cluster.texts(), ['web was created']);
-  assert.deepEqual(cluster.timeline().Warnings, ['this manager cannot read a part of the timeline']);
 });
 
 test('a wrong address of the webhook is refused without being quoted', async () => {

@@ -66,7 +66,9 @@ export class Fences implements LoopTask {
     for (const { table, object, action } of events)
       if (table === 'node' && (action === 'delete' || !isDown(object as Node))) this.#lost.delete(object.id);
     return events.some(({ table, object }) =>
-      table === 'task' ? mountsOf((object as Task).spec).length > 0 : ['node', 'service', 'cluster'].includes(table),
+      table === 'task'
+        ? mountsOf((object as Task).spec).length > 0
+        : ['node', 'service', 'cluster', 'claim'].includes(table),
     );
   }
 

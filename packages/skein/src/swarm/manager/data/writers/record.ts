@@ -5,7 +5,7 @@ import { claimsIn } from '../claims.ts';
 import { serviceName } from '../data.ts';
 import type { DataPlace } from './places.ts';
 
-export const dataWritersIn = (tx: ReadTransaction): readonly DataWriter[] => tx.list('cluster')[0]?.dataWriters ?? [];
+export const dataWritersIn = (tx: ReadTransaction): readonly DataWriter[] => tx.rows('writer');
 export const keyOf = ({ path, volume }: DataPlace): string => path ?? volume;
 
 /** @returns false if the user has removed the volume. A new one of its name has had no writer. */

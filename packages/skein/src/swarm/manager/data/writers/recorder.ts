@@ -16,7 +16,7 @@ import { type DataPlace, overlaps, placesOf } from './places.ts';
 import { dataWritersIn, isOfLastingCopy, keyOf } from './record.ts';
 import { holdersOf, writerOf } from './rivals.ts';
 
-/** About 100 KB of the cluster's object. The oldest entries of removed services go first. */
+/** About 100 KB. The oldest entries of removed services go first. */
 const maximumEntries = 1_000;
 
 /** The loop that keeps the record. */
@@ -30,7 +30,7 @@ export class WriterRecorder implements LoopTask {
 
   notice(events: readonly StoreEvent[]): boolean {
     return events.some(({ table, object }) =>
-      table === 'task' ? mountsOf((object as Task).spec).length > 0 : table === 'service' || table === 'cluster',
+      table === 'task' ? mountsOf((object as Task).spec).length > 0 : ['service', 'cluster', 'claim'].includes(table),
     );
   }
 
@@ -40,8 +40,6 @@ export class WriterRecorder implements LoopTask {
 }
 
 function record(tx: WriteTransaction): void {
-  const [cluster] = tx.list('cluster');
-  if (!cluster) return;
   const idOf = ({ service, place }: DataWriter): string => `${service} ${place}`;
   const entries = new Map(
     dataWritersIn(tx).flatMap((entry) => (isOfLastingCopy(tx, entry) ? [[idOf(entry), entry]] : [])),
@@ -58,10 +56,7 @@ function record(tx: WriteTransaction): void {
   const all = [...entries.values()];
   const removed = all.filter(({ service }) => !tx.findByName('service', service));
   const dropped = new Set(removed.slice(0, Math.max(0, all.length - maximumEntries)));
-  const dataWriters = all.filter((entry) => !dropped.has(entry)).slice(0, maximumEntries);
-  const stored = cluster.dataWriters;
-  if (dataWriters.length !== stored.length || dataWriters.some((entry, index) => entry !== stored[index]))
-    tx.update('cluster', { ...cluster, dataWriters });
+  tx.setRows('writer', all.filter((entry) => !dropped.has(entry)).slice(0, maximumEntries));
 }
 
 const writtenClaims = (tx: ReadTransaction, service: string, { volume }: DataPlace): VolumeClaim[] =>

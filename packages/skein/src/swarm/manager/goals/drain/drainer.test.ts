@@ -121,5 +121,8 @@ test('a drain without a place for the data is refused, and changes nothing', asy
   await using swarm = await scene();
   for (const id of ['n2', 'n3']) swarm.setAvailability(id, Availability.DRAIN);
   await assert.rejects(swarm.begin(), /cannot drain n1:\nno other node can take volume data/);
-  assert.equal(swarm.cluster.node('n1').drain, undefined);
+  assert.equal(
+    swarm.cluster.store.view((tx) => tx.rows('drain').length),
+    0,
+  );
 });

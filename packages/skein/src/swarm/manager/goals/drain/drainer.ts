@@ -1,14 +1,14 @@
 import type { DrainPlan, VolumeMove } from '../../../../base/engine-api/index.ts';
 import { delay, errorText } from '../../../../base/index.ts';
-import type { Node } from '../../../../base/swarmkit/gen/objects_pb.js';
-import { NotLeader, type WriteTransaction } from '../../../store/index.ts';
+import type { NodeDrain } from '../../../../base/swarmkit/gen/objects_pb.js';
+import { NotLeader, type StoreEvent, type WriteTransaction } from '../../../store/index.ts';
 import { movesIn } from '../../data/claims.ts';
 import type { LoopContext } from '../../model/loop.ts';
 import { arrivalOf, type Wait } from '../../replacement/arrival.ts';
 import type { Successors } from '../../replacement/index.ts';
 import { handOver, tasksToHandOver } from './handover.ts';
 import { awaitedImages } from './images.ts';
-import { Availability, changeDrain, type DrainingNode, giveUpDrain, isDraining, Phase } from './state.ts';
+import { Availability, changeDrain, giveUpDrain, Phase, runningDrain } from './state.ts';
 
 const pollMs = 250;
 /** After an election, nodes do not answer for a moment. Each attempt measures the volumes again. In milliseconds. */
@@ -41,9 +41,10 @@ export class Drainer implements Disposable {
     this.#successors = successors;
     this.#volumes = volumes;
     this.#unwatch = context.store.watch((events) => {
-      for (const { table, object } of events) if (table === 'node') this.#follow(object.id);
+      for (const event of events)
+        if (event.table === 'drain') this.#follow((event as StoreEvent<'drain'>).object.value.nodeId);
     });
-    for (const { id } of context.store.view((tx) => tx.list('node'))) this.#follow(id);
+    for (const { nodeId } of context.store.view((tx) => tx.rows('drain'))) this.#follow(nodeId);
   }
 
   [Symbol.dispose](): void {
@@ -51,13 +52,12 @@ export class Drainer implements Disposable {
     for (const { stop } of this.#running.values()) stop.abort();
   }
 
-  #node(id: string): Node | undefined {
-    return this.#context.store.view((tx) => tx.get('node', id));
+  #drain(nodeId: string): NodeDrain | undefined {
+    return this.#context.store.view((tx) => runningDrain(tx, nodeId));
   }
 
   #follow(nodeId: string): void {
-    const [node, running] = [this.#node(nodeId), this.#running.get(nodeId)];
-    const id = isDraining(node) ? node.drain.id : undefined;
+    const [id, running] = [this.#drain(nodeId)?.id, this.#running.get(nodeId)];
     if (id === running?.id) return;
     running?.stop.abort();
     this.#running.delete(nodeId);
@@ -84,9 +84,9 @@ export class Drainer implements Disposable {
       if (wait?.subject !== subject) [subject, since] = [wait?.subject ?? '', clock.elapsed()];
       const { message = '', patienceMs = Number.POSITIVE_INFINITY } = wait ?? {};
       try {
-        this.#change(nodeId, signal, (tx, node) => {
-          if (clock.elapsed() - since >= patienceMs) giveUpDrain(tx, node, message);
-          else if (message !== node.drain.message) changeDrain(tx, node, { message });
+        this.#change(nodeId, signal, (tx, drain) => {
+          if (clock.elapsed() - since >= patienceMs) giveUpDrain(tx, drain, message);
+          else if (message !== drain.message) changeDrain(tx, drain, { message });
         });
       } catch (error) {
         signal.throwIfAborted();
@@ -99,10 +99,10 @@ export class Drainer implements Disposable {
   /** @returns undefined after progress. */
   async #step(nodeId: string, signal: AbortSignal): Promise<Wait | undefined> {
     await this.#context.store.settled();
-    const node = this.#node(nodeId);
-    if (!isDraining(node)) return undefined;
-    const { phase, leaveBehind } = node.drain;
-    const wait = phase === Phase.HAND_OVER ? this.#handOver(nodeId, signal) : this.#lastMove(node);
+    const drain = this.#drain(nodeId);
+    if (!drain) return undefined;
+    const { phase, leaveBehind } = drain;
+    const wait = phase === Phase.HAND_OVER ? this.#handOver(nodeId, signal) : this.#lastMove(drain);
     if (wait !== undefined) return wait;
     const images = this.#context.store.view((tx) => awaitedImages(tx, nodeId, this.#successors));
     if (images !== undefined) return images;
@@ -114,22 +114,22 @@ export class Drainer implements Disposable {
     const request = { Volume: next.Volumes[0] ?? '', Node: next.NodeID, From: nodeId, LeaveBehind: leaveBehind };
     const id = await this.#volumes.startMove(request, signal);
     this.#change(nodeId, signal, (tx, current) =>
-      changeDrain(tx, current, { phase: Phase.MOVE, moves: [...current.drain.moves, id] }),
+      changeDrain(tx, current, { phase: Phase.MOVE, moves: [...current.moves, id] }),
     );
     return undefined;
   }
 
   /** The next move waits for the tasks of the last one, so that a database loses only one member at a time. */
-  #lastMove({ id: nodeId, drain }: DrainingNode): Wait | undefined {
+  #lastMove({ nodeId, moves, begunMs }: NodeDrain): Wait | undefined {
     const { store } = this.#context;
-    const subject = drain.moves.at(-1) ?? '';
+    const subject = moves.at(-1) ?? '';
     if (!store.view(movesIn).some(({ id }) => id === subject)) return undefined;
     const move = this.#volumes.move(subject);
     if (move.Phase === 'failed')
       return { subject, message: `the move failed, and changed no data on ${move.From}: ${move.Error}`, patienceMs: 0 };
     // The mover has its own limits.
     if (move.Phase !== 'done') return { subject, message: '', patienceMs: Number.POSITIVE_INFINITY };
-    return store.view((tx) => move.Slots.flatMap((slot) => arrivalOf(tx, slot, nodeId, drain.begunMs) ?? [])[0]);
+    return store.view((tx) => move.Slots.flatMap((slot) => arrivalOf(tx, slot, nodeId, begunMs) ?? [])[0]);
   }
 
   #handOver(nodeId: string, signal: AbortSignal): Wait | undefined {
@@ -138,11 +138,11 @@ export class Drainer implements Disposable {
 
   /** The node is paused only now, because a database that crashes during its move has to start there again. */
   #finish(nodeId: string, signal: AbortSignal): undefined {
-    this.#change(nodeId, signal, (tx, node) => {
-      const hasPaused = node.drain.hasPaused || node.spec?.availability === Availability.ACTIVE;
+    this.#change(nodeId, signal, (tx, drain) => {
+      const hasPaused = drain.hasPaused || tx.get('node', nodeId)?.spec?.availability === Availability.ACTIVE;
       if (tasksToHandOver(tx, nodeId).size === 0)
-        changeDrain(tx, node, { phase: Phase.DONE, message: '' }, Availability.DRAIN);
-      else changeDrain(tx, node, { phase: Phase.HAND_OVER, hasPaused }, Availability.PAUSE);
+        changeDrain(tx, drain, { phase: Phase.DONE, message: '' }, Availability.DRAIN);
+      else changeDrain(tx, drain, { phase: Phase.HAND_OVER, hasPaused }, Availability.PAUSE);
     });
   }
 
@@ -150,11 +150,11 @@ export class Drainer implements Disposable {
   #change<T>(
     nodeId: string,
     signal: AbortSignal,
-    change: (tx: WriteTransaction, node: DrainingNode) => T,
+    change: (tx: WriteTransaction, drain: NodeDrain) => T,
   ): T | undefined {
     return this.#context.store.update((tx) => {
-      const node = tx.get('node', nodeId);
-      return isDraining(node) && !signal.aborted ? change(tx, node) : undefined;
+      const drain = runningDrain(tx, nodeId);
+      return drain && !signal.aborted ? change(tx, drain) : undefined;
     });
   }
 }

@@ -2,5 +2,5 @@
 
 export { Drainer } from './drainer.ts';
 export { followShutdown } from './shutdown.ts';
-export { beginDrain, givenUp, giveUpDrain, isDraining, Phase as DrainPhase } from './state.ts';
+export { beginDrain, giveUpDrain, lastDrain, Phase as DrainPhase, runningDrain, storeDrain } from './state.ts';
 export { callOffVacating, planVacating, vacate } from './vacate.ts';

@@ -12,7 +12,15 @@ import { Earliest, type LoopContext, type LoopTask } from '../../model/loop.ts';
 import { isServing } from '../../model/tasks.ts';
 import { readCertificate } from './certificate.ts';
 import { findProxy, isProxyTask } from './proxy.ts';
-import { accountKeyOf, changeRecord, deleteRecord, isRecordEvent, newKey, recordedNames, recordOf } from './records.ts';
+import {
+  accountKeyOf,
+  changeRecord,
+  deleteRecords,
+  isRecordEvent,
+  newKey,
+  recordedNames,
+  recordOf,
+} from './records.ts';
 import { failureAfter, keptUntil, nextOrderAt, type Setback } from './schedule.ts';
 import { type Settings, settingsOf } from './settings.ts';
 import { claimsOf, namesOf } from './sites.ts';
@@ -76,10 +84,8 @@ export class Issuer implements LoopTask, AsyncDisposable {
         unused: recordedNames(tx).filter((name) => !names.has(name) && isDue(keptUntil(recordOf(tx, name)))),
       };
     });
-    if (unused.length > 0)
-      store.update((tx) => {
-        for (const name of unused) if (!tx.isFull) deleteRecord(tx, name);
-      });
+    // Each deletion leads to another run.
+    if (unused.length > 0) store.update((tx) => deleteRecords(tx, unused.slice(0, 500)));
     if (due.length > 0)
       this.#round = this.#runRound(due.slice(0, ordersAtOnce)).finally(() => {
         this.#round = undefined;

@@ -214,9 +214,24 @@ test('mistakes are refused with both parties named, and change nothing', async (
   assert.deepEqual(names(cluster, 'service').sort(), ['a', 'skein-https']);
 });
 
-test('no service can see or use the keys, and only a node with a proxy gets them', async () => {
+test('the keys are not among the secrets, and only a node with a proxy gets them', async () => {
   await using cluster = new TestCluster();
   cluster.addNode('old', withoutFeatures);
+  deploy(cluster, 'a', serving('a.example.com:80'));
+  assert.deepEqual(
+    cluster.store.view((tx) => [tx.rows('acmeAccount').length, tx.list('secret')]),
+    [1, []],
+  );
+  const feed = new ProxyFeed(cluster.store);
+  assert.deepEqual(
+    ['n1', 'old'].map((node) => feed.of(node)?.routes.length),
+    [1, undefined],
+  );
+});
+
+test('no service can see or use the keys in a store that has not converted itself yet', async () => {
+  await using cluster = new TestCluster();
+  cluster.store.update((tx) => tx.setRows('conversion', []));
   deploy(cluster, 'a', serving('a.example.com:80'));
   const [{ id, spec } = assert.fail()] = cluster.store.view((tx) => tx.list('secret'));
   const secretName = spec?.annotations?.name ?? '';
@@ -227,11 +242,6 @@ test('no service can see or use the keys, and only a node with a proxy gets them
     file: { name: 'key', uid: '0', gid: '0' },
   });
   assert.throws(() => deploy(cluster, 'b', (each) => containerOf(each).secrets.push(reference)), /secret not found/);
-  const feed = new ProxyFeed(cluster.store);
-  assert.deepEqual(
-    ['n1', 'old'].map((node) => feed.of(node)?.routes.length),
-    [1, undefined],
-  );
 });
 
 test("neither a stack nor a service's own policy opens the proxy's network", async () => {

@@ -1,43 +1,26 @@
-/** The ACME account's key and the record of each name. They are internal secrets, which the API does not show. */
+/** The ACME account's key and the record of each name. */
 import { createHash, createPublicKey, generateKeyPairSync } from 'node:crypto';
-import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import { proxyName } from '../../../../base/labels/index.ts';
-import { type NameRecord, NameRecordSchema, type Secret } from '../../../../base/swarmkit/gen/objects_pb.js';
+import { create } from '@bufbuild/protobuf';
+import { type NameRecord, NameRecordSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
-import { deleteInternal, putInternal } from '../../model/internal-secrets.ts';
 
-/** Users cannot give a secret a name with a slash. */
-const recordPrefix = `${proxyName}/names/`;
-const accountName = `${proxyName}/account`;
+export const isRecordEvent = ({ table }: StoreEvent): boolean => table === 'certificate' || table === 'acmeAccount';
 
-const nameOf = ({ spec }: Secret): string => spec?.annotations?.name ?? '';
+export const recordOf = (tx: ReadTransaction, name: string): NameRecord =>
+  tx.rows('certificate').find((record) => record.name === name) ?? create(NameRecordSchema, { name });
 
-export const isRecordEvent = ({ table, object }: StoreEvent): boolean =>
-  table === 'secret' && nameOf(object as Secret).startsWith(`${proxyName}/`);
-
-/** Cached by object: the store replaces an object when it changes. */
-const decoded = new WeakMap<Secret, NameRecord>();
-
-export function recordOf(tx: ReadTransaction, name: string): NameRecord {
-  const secret = tx.findByName('secret', recordPrefix + name);
-  if (!secret?.spec) return create(NameRecordSchema);
-  const record = decoded.get(secret) ?? fromBinary(NameRecordSchema, secret.spec.data);
-  decoded.set(secret, record);
-  return record;
-}
-
-export const recordedNames = (tx: ReadTransaction): string[] =>
-  tx
-    .list('secret')
-    .map(nameOf)
-    .flatMap((name) => (name.startsWith(recordPrefix) ? name.slice(recordPrefix.length) : []));
+export const recordedNames = (tx: ReadTransaction): string[] => tx.rows('certificate').map(({ name }) => name);
 
 export function changeRecord(tx: WriteTransaction, name: string, change: Partial<NameRecord>): void {
-  putInternal(tx, recordPrefix + name, toBinary(NameRecordSchema, { ...recordOf(tx, name), ...change }));
+  const others = tx.rows('certificate').filter((record) => record.name !== name);
+  tx.setRows('certificate', [...others, { ...recordOf(tx, name), ...change, name }]);
 }
 
-export function deleteRecord(tx: WriteTransaction, name: string): void {
-  deleteInternal(tx, recordPrefix + name);
+export function deleteRecords(tx: WriteTransaction, names: readonly string[]): void {
+  tx.setRows(
+    'certificate',
+    tx.rows('certificate').filter(({ name }) => !names.includes(name)),
+  );
 }
 
 /** @returns a private key as PEM. */
@@ -46,11 +29,10 @@ export const newKey = (): string =>
 
 /** One key serves all authorities, so the proxies' answer to a challenge never changes. */
 export function ensureAccountKey(tx: WriteTransaction): void {
-  if (accountKeyOf(tx) === '') putInternal(tx, accountName, Buffer.from(newKey()));
+  if (accountKeyOf(tx) === '') tx.setRows('acmeAccount', [{ key: newKey() }]);
 }
 
-export const accountKeyOf = (tx: ReadTransaction): string =>
-  Buffer.from(tx.findByName('secret', accountName)?.spec?.data ?? []).toString();
+export const accountKeyOf = (tx: ReadTransaction): string => tx.rows('acmeAccount')[0]?.key ?? '';
 
 /** @returns the thumbprint of the account's key (RFC 7638), or '' if the swarm has none. */
 export function thumbprintOf(tx: ReadTransaction): string {

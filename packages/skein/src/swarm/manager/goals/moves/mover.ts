@@ -76,7 +76,7 @@ export class Mover implements Disposable {
     this.#nodes = nodes;
     this.#tidying = { ...context, nodes, survey, signal: this.#closed.signal };
     this.#unwatch = context.store.watch((events) => {
-      if (events.some(({ table }) => table === 'cluster')) this.#follow();
+      if (events.some(({ table }) => table === 'move')) this.#follow();
     });
     this.#follow();
     for (const move of context.store.view(movesIn)) if (!isUnderWay(move)) void tidyUp(this.#tidying, move);

@@ -18,14 +18,13 @@ export const rebalancing = defineCause({
 });
 
 export const queueOf = (tx: ReadTransaction): RebalanceQueue =>
-  tx.list('cluster')[0]?.rebalancing ?? create(RebalanceQueueSchema);
+  tx.rows('rebalancing')[0] ?? create(RebalanceQueueSchema);
 
 export function storeQueue(
   tx: WriteTransaction,
   queue: Parameters<typeof create<typeof RebalanceQueueSchema>>[1],
 ): void {
-  for (const cluster of tx.list('cluster'))
-    tx.update('cluster', { ...cluster, rebalancing: create(RebalanceQueueSchema, queue) });
+  tx.setRows('rebalancing', [create(RebalanceQueueSchema, queue)]);
 }
 
 /** The loop that moves the queued tasks one at a time. The first move that fails ends the queue. */
@@ -39,7 +38,7 @@ export class Rebalancer implements LoopTask {
 
   notice(events: readonly StoreEvent[]): boolean {
     return (
-      events.some(({ table }) => table === 'cluster' || table === 'service' || table === 'task') && this.#hasMoves()
+      events.some(({ table }) => table === 'rebalancing' || table === 'service' || table === 'task') && this.#hasMoves()
     );
   }
 

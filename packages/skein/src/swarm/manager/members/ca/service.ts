@@ -100,7 +100,7 @@ export class CertificateService {
       throw rpcInvalid('A valid join token is necessary to join this cluster');
     }
     // Checked before a Node object exists, because nothing would remove it.
-    if (runningChange(cluster)) throw new SkeinError('FailedPrecondition', joinLater);
+    if (this.#store.view(runningChange)) throw new SkeinError('FailedPrecondition', joinLater);
     const nodes = this.#store.view((tx) => tx.list('node'));
     if (role === NodeRole.MANAGER) checkJoinMetadata(metadata, nodes);
     refuseExposure(cluster, nodes, metadata);

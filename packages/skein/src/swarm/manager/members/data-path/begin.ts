@@ -31,7 +31,7 @@ export function beginChange(
 ): DataPathChange | undefined {
   if (request.wireguard === undefined && request.port === undefined) return undefined;
   const from = currentPath(cluster);
-  const running = runningChange(cluster);
+  const running = runningChange(tx);
   const { wireguard, port } = { ...(running?.to ?? from), ...request };
   if (running?.phase === Phase.UNDO)
     throw refusal(['the last change has failed and is being undone: try again in a moment']);

@@ -9,6 +9,7 @@ import { HostNetworkSchema, NodeStatus_State } from '../../../../base/swarmkit/g
 import { serviceSpec, TestCluster, withoutFeatures } from '../../testing/cluster.ts';
 import { DataPathChanger } from './changer.ts';
 import { exposedServices } from './encrypt.ts';
+import { lastChange } from './paths.ts';
 import { dataPathSettings } from './settings.ts';
 import { PlaintextNetworks } from './shared-networks.ts';
 
@@ -30,7 +31,7 @@ function swarmOf(t: TestContext) {
       if (description) description.hostNetwork = create(HostNetworkSchema, { mtu, wireguardMtu: mtu - 60 });
     });
   const stored = () => store.view((tx) => tx.get('cluster', 'cluster')) ?? assert.fail();
-  const change = () => stored().dataPathChange ?? assert.fail('no change');
+  const change = () => store.view(lastChange) ?? assert.fail('no change');
   const newLeader = () => new DataPathChanger({ store, clock, logger: silentLogger() });
   const swarm = {
     cluster,
@@ -301,7 +302,7 @@ test('beside dockerd, a new port is refused, and an existing service stays until
   );
   swarm.cluster.update(id, ({ task }) => task && task.forceUpdate++);
   swarm.leader.run();
-  assert.equal(swarm.stored().dataPathChange, undefined);
+  assert.equal(swarm.cluster.store.view(lastChange), undefined);
   assert.match(JSON.stringify(swarm.cluster.store.view(exposedServices)), /ingress.*old.*runs dockerd/);
 
   swarm.cluster.changeNode('n2', (node) => void Object.assign(node, { description }));

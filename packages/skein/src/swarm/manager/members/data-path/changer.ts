@@ -9,7 +9,7 @@ import {
   NodeSchema,
   DataPathChange_Phase as Phase,
 } from '../../../../base/swarmkit/gen/objects_pb.js';
-import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
+import type { StoreEvent, WriteTransaction } from '../../../store/index.ts';
 import type { LoopContext, LoopTask } from '../../model/loop.ts';
 import { checkedDataPathReport } from '../reported.ts';
 import { encryptionChange, encryptionObstacles } from './begin.ts';
@@ -37,25 +37,26 @@ export class DataPathChanger implements LoopTask {
 
   /** Takes the report in a node's heartbeat. */
   take(nodeId: string, report: DataPathReport): void {
-    if (this.#context.store.view(changing)?.change.id === report.changeId)
+    if (this.#context.store.view(runningChange)?.id === report.changeId)
       this.#reports.set(nodeId, checkedDataPathReport(report));
   }
 
   /** @returns a line about each node that has not finished the phase. */
   awaited(): string[] {
     return this.#context.store.view((tx) => {
-      const change = changing(tx)?.change;
+      const change = runningChange(tx);
       return change ? awaitedNodes(change, participants(change, tx.list('node')), this.#reports) : [];
     });
   }
 
   notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table }) => table === 'cluster' || table === 'node' || table === 'service');
+    return events.some(({ table }) => ['dataPathChange', 'cluster', 'node', 'service'].includes(table));
   }
 
   run(): number | undefined {
     const { store, clock, logger } = this.#context;
-    const { cluster, change } = store.view(changing) ?? {};
+    const [cluster] = store.view((tx) => tx.list('cluster'));
+    const change = store.view(runningChange);
     if (cluster === undefined || change === undefined) {
       this.#reports.clear();
       return this.#encryptForExisting();
@@ -91,15 +92,9 @@ export class DataPathChanger implements LoopTask {
     if (networkIds.length === 0) return undefined;
     const pauseMs = this.#retryAt - clock.elapsed();
     if (pauseMs > 0) return clock.date() + pauseMs;
-    store.update((tx) => tx.update('cluster', { ...cluster, dataPathChange: encryptionChange(cluster, networkIds) }));
+    store.update((tx) => tx.setRows('dataPathChange', [encryptionChange(cluster, networkIds)]));
     return undefined;
   }
-}
-
-function changing(tx: ReadTransaction): { cluster: Cluster; change: DataPathChange } | undefined {
-  const [cluster] = tx.list('cluster');
-  const change = cluster && runningChange(cluster);
-  return cluster && change && { cluster, change };
 }
 
 /** Stores a phase together with everything that follows from it. */
@@ -107,8 +102,9 @@ function enter(tx: WriteTransaction, cluster: Cluster, change: DataPathChange): 
   const { phase, to } = change;
   const isOver = phase === Phase.DONE || phase === Phase.FAILED;
   const path = phase === Phase.COMMIT && to && { wireguard: to.wireguard, vxlanUdpPort: to.port, dataPathMtu: to.mtu };
-  const next = { ...cluster, ...path, dataPathChange: isOver ? { ...change, ends: [] } : change };
-  tx.update('cluster', next);
+  const next = { ...cluster, ...path };
+  tx.setRows('dataPathChange', [isOver ? { ...change, ends: [] } : change]);
+  if (path) tx.update('cluster', next);
   if (phase === Phase.COMMIT) markEncrypted(tx, change.encrypts);
   for (const stored of tx.list('node')) {
     const node: Node = { ...stored, vxlanUdpPort: next.vxlanUdpPort };

@@ -4,7 +4,7 @@ import { DataPathChange_Phase as Phase } from '../../../../base/swarmkit/gen/obj
 import type { ReadTransaction, Store } from '../../../store/index.ts';
 import { networkName } from '../../addresses/index.ts';
 import { encryptionChange, encryptionObstacles } from './begin.ts';
-import { runningChange, staysInWireguard } from './paths.ts';
+import { lastChange, runningChange, staysInWireguard } from './paths.ts';
 import { exposingNetworks, isEncrypted, type PlaintextNetworks } from './shared-networks.ts';
 
 const pollMs = 100;
@@ -29,10 +29,10 @@ export async function encryptNetworks(
   let awaitedId: string | undefined;
   for (const deadline = performance.now() + patienceMs; performance.now() < deadline;) {
     const [cluster] = store.view((tx) => tx.list('cluster'));
-    if (cluster === undefined || staysInWireguard(cluster)) return;
+    if (cluster === undefined || store.view(staysInWireguard)) return;
     const plain = store.view(plainIn);
-    const last = cluster.dataPathChange;
-    if (runningChange(cluster)) {
+    const last = store.view(lastChange);
+    if (store.view(runningChange)) {
       if (last?.encrypts.some((id) => plain.includes(id))) awaitedId = last.id;
       await delay(systemClock, pollMs, signal);
       continue;
@@ -42,7 +42,7 @@ export async function encryptNetworks(
     store.update((tx) => {
       const obstacles = encryptionObstacles(tx, plain);
       if (obstacles.length > 0) throw refusal(obstacles);
-      tx.update('cluster', { ...cluster, dataPathChange: encryptionChange(cluster, plain) });
+      tx.setRows('dataPathChange', [encryptionChange(cluster, plain)]);
     });
   }
   throw refusal(['a change of the data path still waits for a node: see "skein doctor", and try again']);
@@ -52,7 +52,7 @@ export async function encryptNetworks(
 export function exposedServices(tx: ReadTransaction): { network: string; services: string[]; reasons: string[] }[] {
   const [cluster] = tx.list('cluster');
   if (cluster === undefined || cluster.wireguard) return [];
-  const { encrypts = [], error = '' } = cluster.dataPathChange ?? {};
+  const { encrypts = [], error = '' } = lastChange(tx) ?? {};
   return exposingNetworks(tx, tx.list('service')).map((network) => ({
     network: networkName(network),
     services: tx

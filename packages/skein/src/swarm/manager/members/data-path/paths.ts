@@ -8,6 +8,7 @@ import {
   type Node,
   DataPathChange_Phase as Phase,
 } from '../../../../base/swarmkit/gen/objects_pb.js';
+import type { ReadTransaction } from '../../../store/index.ts';
 
 const defaultPort = 4789;
 
@@ -18,11 +19,14 @@ export const currentPath = (cluster: Pick<Cluster, 'wireguard' | 'vxlanUdpPort' 
     mtu: cluster.dataPathMtu,
   });
 
-export const runningChange = ({ dataPathChange: change }: Cluster): DataPathChange | undefined =>
-  change?.phase === Phase.DONE || change?.phase === Phase.FAILED ? undefined : change;
+/** @returns the change under way, or the last one. */
+export const lastChange = (tx: ReadTransaction): DataPathChange | undefined => tx.rows('dataPathChange')[0];
 
-export const staysInWireguard = (cluster: Cluster): boolean =>
-  cluster.wireguard && runningChange(cluster)?.to?.wireguard !== false;
+export const runningChange = (tx: ReadTransaction): DataPathChange | undefined =>
+  tx.rows('dataPathChange').find(({ phase }) => phase !== Phase.DONE && phase !== Phase.FAILED);
+
+export const staysInWireguard = (tx: ReadTransaction): boolean =>
+  tx.list('cluster').some(({ wireguard }) => wireguard) && runningChange(tx)?.to?.wireguard !== false;
 
 /** `WireGuard on UDP 4789`. */
 export const pathName = (path: DataPath | undefined): string =>

@@ -10,7 +10,7 @@ export function dataPathSettings(
   tx: ReadTransaction,
   cluster: Cluster,
 ): Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dataPathChange' | 'hasChosenVxlan'> {
-  const change = runningChange(cluster);
+  const change = runningChange(tx);
   const hasTunnels = cluster.wireguard || change?.from?.wireguard || change?.to?.wireguard;
   const shared = Object.fromEntries(sharedNetworks(tx).map((network) => [network.id, isEncrypted(network)]));
   const dataPath = { ...currentPath(cluster), sharedNetworks: shared };

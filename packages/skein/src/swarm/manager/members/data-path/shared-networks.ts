@@ -65,7 +65,7 @@ export class PlaintextNetworks extends SkeinError {
  * @throws PlaintextNetworks
  */
 export function refusePlaintext(tx: ReadTransaction, service: Service, before: Service | undefined): void {
-  if (tx.list('cluster').some(staysInWireguard)) return;
+  if (staysInWireguard(tx)) return;
   const known = before ? exposingNetworks(tx, [before]).map(({ id }) => id) : [];
   const networks = exposingNetworks(tx, [service]).filter(({ id }) => !known.includes(id));
   if (networks.length > 0) throw new PlaintextNetworks(service, networks);

@@ -40,7 +40,8 @@ export async function requestInvitation(call: GroupCall, advertise: string): Pro
     const address = call.addresses[attempt % call.addresses.length];
     if (address === undefined) break;
     try {
-      const join = (client: Client<typeof Managers>) => client.join({ address: advertise }, { signal: call.signal });
+      const join = (client: Client<typeof Managers>) =>
+        client.join({ address: advertise, knowsTables: true }, { signal: call.signal });
       const { invitation, managers, dataKeys, unlockKey } = await ask(call, address, join);
       const lock = unlockKey.length > 0 ? unlockKey : undefined;
       return { invitation: invitationShape.parse(JSON.parse(invitation)), managers, dataKeys, unlockKey: lock };

@@ -24,7 +24,7 @@ export function managersService(options: ManagersServiceOptions): ServiceImpl<ty
   const { replication, peers, own, keys, logger } = options;
   const { store } = replication;
   return {
-    join: async ({ address }, { values, signal }) => {
+    join: async ({ address, knowsTables }, { values, signal }) => {
       const { nodeId } = callerOf(values);
       const node = store.view((tx) => tx.get('node', nodeId));
       // A node that joins as a manager has no session before it is one. If it gives up, nothing may be left of it.
@@ -38,7 +38,7 @@ export function managersService(options: ManagersServiceOptions): ServiceImpl<ty
         throw new RpcError('FailedPrecondition', text, { cause: error });
       });
       peers.learn(nodeId, address);
-      const invitation = await replication.add(nodeId, signal).catch((error: unknown) => {
+      const invitation = await replication.add(nodeId, signal, knowsTables).catch((error: unknown) => {
         if (error instanceof SkeinError && error.code === 'FailedPrecondition') forget();
         throw error;
       });

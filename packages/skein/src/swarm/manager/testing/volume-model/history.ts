@@ -17,6 +17,7 @@ import {
   UpdateConfigSchema,
 } from '../../../../base/swarmkit/gen/types_pb.js';
 import { judgeMount, type LocalCopy } from '../../../spec/index.ts';
+import type { StoreEvent } from '../../../store/index.ts';
 import { claimsIn, isCurrent, isLegal, isPath, isUnderWay, movesIn, Phase, State } from '../../data/claims.ts';
 import { isPrunable } from '../../data/pruning.ts';
 import { isAlive, isWanted, stateOf } from '../../model/tasks.ts';
@@ -97,14 +98,14 @@ export class History {
       const illegal = world.store.view(claimsIn).all.find((claim) => !isLegal(claim));
       if (illegal)
         world.failures.push(new Error(`the claim of ${illegal.service} on ${illegal.nodeId} has no legal state`));
-      for (const { table, previous } of events)
-        if (table === 'cluster') this.#noteMoves((previous as { volumeMoves?: VolumeMove[] } | undefined)?.volumeMoves);
+      const ofMoves = events.filter(({ table }) => table === 'move') as StoreEvent<'move'>[];
+      this.#noteMoves(ofMoves.flatMap(({ previous }) => previous?.value ?? []));
     });
   }
 
-  #noteMoves(before: readonly VolumeMove[] | undefined): void {
+  #noteMoves(before: readonly VolumeMove[]): void {
     for (const { id, phase, from, to, volumes } of this.#world.store.view(movesIn))
-      if (phase === Phase.DONE && before?.some((move) => move.id === id && isUnderWay(move)))
+      if (phase === Phase.DONE && before.some((move) => move.id === id && isUnderWay(move)))
         for (const volume of volumes) this.#world.ledger.moved(from, to, volume);
   }
 

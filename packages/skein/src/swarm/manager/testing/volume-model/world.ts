@@ -146,7 +146,7 @@ export class World extends TestCluster {
   setHost(nodeId: string, how: 'up' | 'off' | 'no daemon'): void {
     const node = this.nodes.get(nodeId);
     if (how === 'up' && node.outages > 0) this.ledger.causes.returned(nodeId);
-    if (how !== 'up' && !this.store.view((tx) => tx.list('cluster')[0]?.forgottenNodes[nodeId]))
+    if (how !== 'up' && !this.store.view((tx) => tx.rows('restore')[0]?.forgottenNodes[nodeId]))
       this.#callers.delete(nodeId);
     node.outages = Number(how !== 'up');
     if (how === 'off') for (const id of node.containers.keys()) this.#end({ id, nodeId });
