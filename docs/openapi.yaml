@@ -5149,6 +5149,12 @@ components:
         - meta
         - returned
       properties:
+        swarmState:
+          description: Its daemon runs, but its swarm node is locked or fails to start.
+          type: string
+          enum:
+            - error
+            - locked
         name:
           type: string
         address:
@@ -5880,6 +5886,12 @@ components:
             type: number
         reason:
           type: string
+        swarmState:
+          description: Its daemon runs, but its swarm node is locked or fails to start.
+          type: string
+          enum:
+            - error
+            - locked
         busy:
           description: It accepts connections, but did not answer in time.
           type: boolean

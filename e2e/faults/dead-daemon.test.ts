@@ -1,10 +1,12 @@
-/** A worker's daemon is killed, and tasks that start elsewhere still reach its containers. */
+/** A worker's daemon is killed, or its node cannot start, and tasks that start elsewhere still reach its containers. */
+
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { agentDirectory } from '../../packages/skein/src/swarm/node/state.ts';
 import { Cluster, labDefaults } from '../support/cluster.ts';
 import { until } from '../support/patience.ts';
 import { watchNames, watchPing } from './keeper/observers.ts';
@@ -42,9 +44,9 @@ test("a dead daemon's containers stay within reach", async (t) => {
   const get = (id: string, name: string): string =>
     cluster.run('node1', `docker exec ${id} timeout 3 wget -qO- http://${name}/`).stdout.trim();
 
-  // node1 has no container on `lonely` yet, so only node2 knows who is there.
-  for (const name of ['shared', 'lonely', 'guarded']) docker(`network create -d overlay ${name}`);
-  const networks = '--network shared --network lonely';
+  // node1 has no container on `lonely` and `later` yet, so only node2 knows who is there.
+  for (const name of ['shared', 'lonely', 'later', 'guarded']) docker(`network create -d overlay ${name}`);
+  const networks = '--network shared --network lonely --network later';
   create('db', `${networks} ${on('node2')} --mount src=data,dst=/data`, server);
   create('vault', `--network guarded ${on('node2')} --label skein.policy.from=new`, server);
   create('brief', `--network shared ${on('node2')}`, server);
@@ -133,5 +135,28 @@ test("a dead daemon's containers stay within reach", async (t) => {
       [],
     );
     assert.deepEqual(new Set(all.map((line) => line.split(' ')[0])), new Set(['app', ...targets]));
+  });
+
+  await t.test('a daemon whose node cannot start does the same, and the doctor tells the two apart', async () => {
+    const directory = agentDirectory(join(lab.host('node2').paths.data, 'swarm'));
+    const before = answers(fresh).length + 1;
+    await lab.stopDaemon('node2', 'SIGKILL');
+    renameSync(directory, `${directory}.away`);
+    writeFileSync(directory, '');
+    await lab.startDaemon('node2');
+    create('late', `--network later ${on('node1')}`, 'exec sleep 9999');
+    const late = await container('node1', 'late');
+    await until('the new task reaches db', () => get(late, 'db') === 'node2');
+    const { stdout } = cluster.run('node1', 'skein doctor --only control');
+    assert.match(stdout.replace(/\s+/g, ' '), /node2 does not answer node1 .* its swarm node fails to start/);
+    rmSync(directory);
+    renameSync(`${directory}.away`, directory);
+    await until('node2 answers again', () => cluster.run('node1', 'skein doctor --only control').exitCode === 0);
+    assert.equal(get(late, 'db'), 'node2');
+    assert.equal(await container('node2', 'db'), database);
+    const toDatabase = answers(fresh)
+      .slice(before)
+      .filter((line) => line.startsWith('db '));
+    assert.deepEqual(new Set(toDatabase), new Set(['db node2']));
   });
 });

@@ -1,11 +1,13 @@
 /** The product's swarm node, executor and networks in a simulated process, put together as `daemon/` does it. */
+
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, type Logger } from '../../packages/skein/src/base/index.ts';
 import { keeperFiles } from '../../packages/skein/src/daemon/keeper/files.ts';
 import { placeStore } from '../../packages/skein/src/daemon/keeper/place.ts';
-import { ClusterNetwork, type PlaceStore } from '../../packages/skein/src/net/cluster/index.ts';
+import { GossipStandIn } from '../../packages/skein/src/daemon/keeper/stand-in.ts';
+import { ClusterNetwork } from '../../packages/skein/src/net/cluster/index.ts';
 import { createDiscovery } from '../../packages/skein/src/net/discovery/discovery.ts';
 import { HostServers } from '../../packages/skein/src/net/discovery/name-server/host-servers.ts';
 import type { NodeNetworks } from '../../packages/skein/src/net/local/index.ts';
@@ -72,7 +74,7 @@ function openNetworking(parts: AsyncDisposableStack, directory: string, logger: 
 }
 
 /** The exec root is in memory: a full disk does not concern it, and it is lost with the kernel's namespaces. */
-function openPlaces(directory: string, logger: Logger): PlaceStore {
+function openPlaces(directory: string, logger: Logger): ReturnType<typeof placeStore> {
   const [execRoot, isAfterBoot] = [join(directory, 'run'), ownKernel().namespaces.size === 0];
   as(undefined, () => {
     if (isAfterBoot) rmSync(execRoot, { recursive: true, force: true });
@@ -90,6 +92,8 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
   const withNetwork = [...kernel.containers.values()].filter(({ state }) => state !== 'exited');
   await network.adopt(new Set(withNetwork.map(({ id }) => id)));
 
+  const namesFile = join(directory, 'names.json');
+  const standIn = parts.use(new GossipStandIn({ places, overlay, runtime, namesFile, logger }));
   let isRestarting = false;
   let view: ClusterNetwork['view'] | undefined;
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, wireguardKeys }) => {
@@ -120,7 +124,7 @@ export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, lo
   };
   const node = parts.use(
     await openSwarmNode({
-      ...{ logger, createExecutor, nodeVolumes },
+      ...{ logger, createExecutor, standIn, nodeVolumes },
       stateDirectory: join(directory, 'swarm'),
       afterLeaving: async () => {
         for (const id of [...kernel.containers.keys()]) {

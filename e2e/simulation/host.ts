@@ -57,7 +57,6 @@ export class Host {
   /** No daemon starts before. */
   #heldUntil = 0;
   #absence: Disposable | undefined;
-  #failedStart: Disposable | undefined;
 
   constructor(world: Surroundings, number: number) {
     this.#world = world;
@@ -109,14 +108,6 @@ export class Host {
       counted = end;
     }
     return sum;
-  }
-
-  /** A node that cannot start with a full disk has no agent and no gossip. It is away until one of its attempts succeeds. */
-  everySecond(): void {
-    if (this.node?.status().localNodeState !== 'error') {
-      this.#failedStart?.[Symbol.dispose]();
-      this.#failedStart = undefined;
-    } else if (this.disk.isFull) this.#failedStart ??= this.trouble('away');
   }
 
   hasFault(withinMs: number): boolean {

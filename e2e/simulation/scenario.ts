@@ -106,7 +106,7 @@ export async function play(world: World, plan: Plan): Promise<void> {
   });
   if (world.showsDebug) world.observers.push({ committed: (events) => noteCommit(world, events) });
   setInterval(() => {
-    for (const each of [...world.hosts, ...world.observers]) each.everySecond?.();
+    for (const rule of world.observers) rule.everySecond?.();
   }, 1_000);
   const user = new Commands(world);
   await formSwarm(world, user, plan);

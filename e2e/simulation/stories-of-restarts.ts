@@ -1,8 +1,10 @@
 /** Daemons restart while no manager leads. node1 is the only manager, and each host has a task of the service `client`. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { ClusterSchema } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
-import { PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { ClusterSpecSchema } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { EncryptionConfigSchema, PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { rotateKeys } from '../../packages/skein/src/swarm/manager/members/keymanager.ts';
 import type { Store } from '../../packages/skein/src/swarm/store/index.ts';
 import { specOf } from './application.ts';
@@ -85,31 +87,87 @@ const restartOnFullDisk = (wireguard: boolean): Plan => ({
   },
 });
 
+/** The service `pinned` has one task, and no other host can replace it. */
+async function pinTo({ name }: Host, user: Commands): Promise<void> {
+  const spec = specOf('pinned', 1);
+  Object.assign(spec.task ?? {}, { placement: create(PlacementSchema, { constraints: [`node.hostname==${name}`] }) });
+  await user.ask('service create pinned', (control) => control.createService(spec));
+  await sleep(15_000);
+}
+
+function missesPinned(host: Host): string | false {
+  const client = clientOn(host);
+  const [virtualIp = ''] = client?.namespace?.resolve?.('pinned') ?? [];
+  return !(client && reached(client, 'pinned', virtualIp).length > 0) && `${host.name} does not reach the task`;
+}
+
+/** @returns the unlock key. The rule `autolock` does not know it, and so leaves the manager locked. */
+async function lock(user: Commands): Promise<string> {
+  let key = '';
+  await user.ask('swarm update --autolock', async (control) => {
+    const { spec, meta } = control.cluster();
+    const next = clone(ClusterSpecSchema, spec ?? create(ClusterSpecSchema));
+    next.encryptionConfig = create(EncryptionConfigSchema, { autoLockManagers: true });
+    const rotation = { workerToken: false, managerToken: false, unlockKey: true };
+    await control.updateCluster(meta?.version?.index ?? 0n, next, rotation);
+    key = control.unlockKey();
+    control.confirmUnlockKey(key);
+  });
+  return key;
+}
+
+/** node1 has a daemon but no agent, for longer than names are remembered. The last host forgets them at once, if it can. */
+const managerWithoutAgent = (state: 'locked' | 'error', managers: number, wireguard = false): Plan => ({
+  hosts: managers + 1,
+  managers,
+  async story(world, user) {
+    const [manager, ...others] = world.hosts as [Host, ...Host[]];
+    const worker = others.at(-1) as Host;
+    if (wireguard) await useWireguard(user).then(() => sleep(30_000));
+    const key = state === 'locked' ? await lock(user) : undefined;
+    await pinTo(manager, user);
+    using _cause = manager.trouble(key ? 'away' : 'disk');
+    manager.disk.isFull = !key;
+    manager.kill(1_000);
+    await sleep(5_000);
+    // Without a leader, a host that has rebooted gets no tasks.
+    if (managers === 1) worker.kill(1_000);
+    else {
+      using _off = worker.trouble('host');
+      worker.cutPower(5_000);
+      await sleep(5_000);
+    }
+    await sleep(80_000);
+    const actual = manager.node?.status().localNodeState;
+    world.check(planned, actual !== state && `node1 is ${actual}`);
+    world.check('the tasks of a node without an agent stay within reach', others.map(missesPinned).find(Boolean));
+    const peers = worker.daemon?.view()?.report()?.peers ?? [];
+    world.check('other hosts know its state', !peers.some(({ swarmState }) => swarmState === state) && `not ${state}`);
+    manager.disk.isFull = false;
+    if (key) await manager.call((node) => node.unlock(key));
+  },
+});
+
 export const storiesOfRestarts: Record<string, Plan> = {
+  'locked-manager': managerWithoutAgent('locked', 3),
+  'locked-only-manager-in-wireguard': managerWithoutAgent('locked', 1, true),
+  'manager-that-cannot-start': managerWithoutAgent('error', 3),
   'restart-on-a-full-disk': restartOnFullDisk(false),
   'restart-on-a-full-disk-in-wireguard': restartOnFullDisk(true),
   'death-after-restarts-without-a-manager': deathAfterRestarts(false),
   'death-after-restarts-without-a-manager-in-wireguard': deathAfterRestarts(true),
 
-  // Nobody publishes the manager's task, as on a locked manager, and nobody replaces it.
+  // Nobody publishes the manager's task, and nobody replaces it.
   'restart-beside-a-host-without-a-daemon': {
     hosts: 3,
     managers: 1,
     async story(world, user) {
       const [manager, host] = world.hosts as [Host, Host];
-      const spec = specOf('pinned', 1);
-      Object.assign(spec.task ?? {}, { placement: create(PlacementSchema, { constraints: ['node.role==manager'] }) });
-      await user.ask('service create pinned', (control) => control.createService(spec));
-      await sleep(15_000);
+      await pinTo(manager, user);
       manager.kill(150_000);
       host.kill(1_000);
       await sleep(140_000);
-      const client = clientOn(host);
-      const [virtualIp = ''] = client?.namespace?.resolve?.('pinned') ?? [];
-      world.check(
-        rule,
-        !(client && reached(client, 'pinned', virtualIp).length > 0) && 'node2 has lost the task on node1',
-      );
+      world.check(rule, missesPinned(host));
     },
   },
 

@@ -23,7 +23,7 @@ import { DaemonDiagnosis } from './diagnosis.ts';
 import { spaceOf } from './disk-space.ts';
 import { DaemonFence } from './fence/fence.ts';
 import { hostIdOf } from './host-id.ts';
-import { placeStore, readHang } from './keeper/index.ts';
+import { GossipStandIn, placeStore, readHang } from './keeper/index.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import { openVerdicts, policyFacts, policyPlugins } from './policy.ts';
@@ -101,6 +101,9 @@ export async function openSwarm(
     fastPath: settings['fast-path'],
     logger: log('keeper'),
   });
+  const standIn = parts.use(
+    new GossipStandIn({ places, overlay, runtime, namesFile: daemon.layout.names, logger: log('gossip') }),
+  );
   const proxy = parts.use(
     new NodeProxy({
       files: new ProxyFiles(join(daemon.paths.execRoot, 'https')),
@@ -189,6 +192,7 @@ export async function openSwarm(
       stateDirectory: daemon.layout.swarm,
       logger: log('swarm'),
       createExecutor,
+      standIn,
       nodeVolumes,
       httpProxies: () => {
         const { httpsProxy = '', noProxy = '' } = registrySettings(daemon.live.current);

@@ -64,16 +64,14 @@ test("removing the socket leaves a name that another program's file has taken", 
   assert.deepEqual([own, taken].map(existsSync), [false, true]);
 });
 
-test('the place in the gossip keeps its keys, is private, and goes when there is nothing to follow', (t) => {
+test('the place in the gossip keeps its keys, is private, and goes when the host leaves', (t) => {
   const options = { execRoot: newExecRoot(t), fastPath: 'off', logger: silentLogger() } as const;
-  for (const nowhere of [undefined, { ...place, managers: [] }]) {
-    placeStore(options).write(place);
-    const { writtenMs: _, ...stored } = readPlace(options.execRoot) ?? assert.fail();
-    assert.deepEqual(stored, { ...place, fastPath: 'off' });
-    assert.equal(lstatSync(keeperFiles(options.execRoot).place).mode & 0o077, 0);
-    placeStore(options).write(nowhere);
-    assert.equal(readPlace(options.execRoot), undefined);
-  }
+  placeStore(options).write(place);
+  const { writtenMs: _, ...stored } = readPlace(options.execRoot) ?? assert.fail();
+  assert.deepEqual(stored, { ...place, fastPath: 'off' });
+  assert.equal(lstatSync(keeperFiles(options.execRoot).place).mode & 0o077, 0);
+  placeStore(options).write(undefined);
+  assert.equal(readPlace(options.execRoot), undefined);
 });
 
 test('a place of 0.4.0 is read, and a place that cannot be replaced is removed', (t) => {

@@ -45,7 +45,7 @@ export function placeStore(options: {
   execRoot: string;
   fastPath: StoredPlace['fastPath'];
   logger: Logger;
-}): PlaceStore {
+}): { read(): StoredPlace | undefined } & PlaceStore {
   const { execRoot, fastPath, logger } = options;
   const path = keeperFiles(execRoot).place;
   const orLog = <T>(consequence: string, action: () => T): T | undefined => {
@@ -60,8 +60,7 @@ export function placeStore(options: {
     read: () => orLog('the gossip has to wait for a leader', () => readPlace(execRoot)),
     write: (place) =>
       orLog('the keeper will not be able to follow the gossip', () => {
-        // An only manager leads whenever its daemon runs. Without it no task starts anywhere, so there is nothing to follow.
-        if (place === undefined || place.managers.length === 0) rmSync(path, { force: true });
+        if (place === undefined) rmSync(path, { force: true });
         else replaceOrRemove(path, JSON.stringify({ ...encoded(place), fastPath, writtenMs: monotonicMs() }));
       }),
   };

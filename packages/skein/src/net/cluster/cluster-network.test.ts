@@ -56,7 +56,7 @@ test('leaving stops the gossip even if docker_gwbridge cannot be removed, so tha
 
 test("a node resumes only its own place, and new tasks wait for the leader's keys", async () => {
   const message = create(SessionMessageSchema, { node: { id: 'former node' } });
-  const stored = partOf<GossipPlace>({ keys, resumption: { message, peers: [] } });
+  const stored = partOf<GossipPlace>({ keys, managers: ['192.0.2.1'], resumption: { message, peers: [] } });
   await using cluster = clusterWith(
     {
       setEncryptionKeys: async () => undefined,

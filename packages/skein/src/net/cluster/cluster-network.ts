@@ -195,8 +195,9 @@ export class ClusterNetwork implements AsyncDisposable {
    * @param configure applies the node's object. @returns false if nothing is stored for this node.
    */
   async resume(configure: (node: Node) => Promise<void>): Promise<boolean> {
-    const { keys = [], resumption } = this.#places?.read() ?? {};
-    if (resumption?.message.node?.id !== this.#nodeId) return false;
+    const { keys = [], managers = [], resumption } = this.#places?.read() ?? {};
+    // An only manager leads whenever it runs.
+    if (resumption?.message.node?.id !== this.#nodeId || managers.length === 0) return false;
     const { message, peers } = resumption;
     [this.#managers, this.#peers] = [message.managers, peers];
     await configure(resumption.message.node);

@@ -1,11 +1,17 @@
 import type { Socket } from 'node:net';
-import { type NetworkDBStats, type PeerInfo, parseAddress } from '@skein/gossip';
+import { type NetworkDBStats, type PeerInfo as Peer, parseAddress } from '@skein/gossip';
 import { dialTcpIn } from '@skein/netlink';
-import { isKeeperName } from '../discovery/index.ts';
+import { type IdleState, idleStateIn, isKeeperName } from '../discovery/index.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
 import type { DataPathPlan } from './data-path.ts';
 import { type ClusterAddresses, gossipPort } from './gossip.ts';
 import type { Gossips } from './gossips.ts';
+
+/** Another node, for diagnosis. */
+export interface PeerInfo extends Peer {
+  /** Its daemon runs, but its swarm node is locked or fails to start. */
+  readonly swarmState?: IdleState;
+}
 
 /** State and counters of this host's gossip, for diagnosis. */
 export interface GossipReport extends Pick<NetworkDBStats, 'drops' | 'localHealth' | 'entries'> {
@@ -122,5 +128,8 @@ export class ClusterView {
 }
 
 /** A keeper gossips, but answers no questions. For diagnosis, its host's daemon has failed. */
-const asDaemon = (peer: PeerInfo): PeerInfo =>
-  isKeeperName(peer.name) && peer.state !== 'left' ? { ...peer, state: 'failed' } : peer;
+function asDaemon(peer: Peer): PeerInfo {
+  if (!isKeeperName(peer.name) || peer.state === 'left' || peer.state === 'failed') return peer;
+  const swarmState = idleStateIn(peer.name);
+  return { ...peer, state: 'failed', ...(swarmState && { swarmState }) };
+}

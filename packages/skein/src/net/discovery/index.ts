@@ -18,7 +18,7 @@ export {
   resolvConf,
   resolverAddress,
 } from './files.ts';
-export { isKeeperName } from './kept-records.ts';
+export { type IdleState, idleStateIn, isKeeperName } from './kept-records.ts';
 export { NameServerLink } from './name-server/link.ts';
 export { decodeRecord, endpointTable } from './records.ts';
 export type * from './types.ts';

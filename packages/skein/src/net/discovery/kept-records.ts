@@ -1,5 +1,5 @@
 /**
- * The names of a host without a daemon, as its keeper publishes them. Nobody checks the health of these tasks, and the managers
+ * The names of a host without an agent, as its keeper publishes them. Nobody reports on these tasks, and the managers
  * may have replaced them. So they are a last resort: the keeper gives up whatever a host with a daemon offers, too.
  */
 import { createHash, randomBytes } from 'node:crypto';
@@ -11,8 +11,15 @@ import { decodeRecord, endpointTable, writeRecord } from './records.ts';
 
 const keeperPrefix = 'keeper-';
 
+/** Why a daemon that runs does the keeper's job. `docker info` shows the same word. */
+export type IdleState = (typeof idleStates)[number];
+const idleStates = ['locked', 'error'] as const;
+
 /** @returns a name in gossip by which others know a keeper from a daemon. */
-export const newKeeperName = (): string => keeperPrefix + randomBytes(6).toString('hex');
+export const newKeeperName = (state?: IdleState): string =>
+  `${keeperPrefix}${state ? `${state}-` : ''}${randomBytes(6).toString('hex')}`;
+export const idleStateIn = (nodeName: string): IdleState | undefined =>
+  idleStates.find((state) => nodeName.startsWith(`${keeperPrefix}${state}-`));
 export const isKeeperName = (nodeName: string): boolean => nodeName.startsWith(keeperPrefix);
 
 /** A record that the daemon has published last. */

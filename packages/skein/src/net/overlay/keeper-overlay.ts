@@ -3,19 +3,16 @@
  * the next daemon would. It removes nothing, and leaves the host's bridges and their rules alone.
  */
 import { cpSync, rmSync } from 'node:fs';
-import type { NetworkDB, TableChange } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, errorText, everyTick, type Logger, longestTimeoutMs } from '../../base/index.ts';
 import type { RuleSet } from '../../base/policy/index.ts';
-import { plainAddress } from '../links/index.ts';
 import { TableWatch } from '../nftables/index.ts';
 import { placedEndpoints, renewContainer, withNetworks } from './container-plan.ts';
 import type { FastPathMode } from './fast-path/index.ts';
 import { LocalNetworks } from './local-networks.ts';
 import { type OverlayHost, openOverlayHost, resyncIntervalMs } from './overlay-host.ts';
-import { decodePeer, peerTable } from './peers/peer-exchange.ts';
 import { OverlayState, type StoredContainer } from './state.ts';
-import type { ClusterAttachment, EncryptionKey, TunnelEnd } from './types.ts';
+import type { ClusterAttachment, EncryptionKey, LocalNetwork, TunnelEnd } from './types.ts';
 
 export interface KeeperOverlayOptions {
   /** Both as for the daemon's driver. The first one is only read. */
@@ -27,22 +24,11 @@ export interface KeeperOverlayOptions {
   readonly logger: Logger;
 }
 
-/** An endpoint of a container of this host. */
-export interface KeptEndpoint {
-  readonly id: string;
-  readonly containerId: string;
-  readonly networkId: string;
-  /** Plain address. */
-  readonly address: string;
-}
-
 /** It works until its process ends. */
 export class KeeperOverlay {
   readonly #host: OverlayHost;
   readonly #networks: LocalNetworks;
   readonly #containers: readonly StoredContainer[];
-  /** IDs of endpoints whose address another host has now. BOUNDED by this host's endpoints. */
-  readonly #yielded = new Set<string>();
 
   /** Changes nothing in the kernel yet. @throws DamagedState */
   constructor({ stateDirectory, copyDirectory, ...options }: KeeperOverlayOptions) {
@@ -87,29 +73,17 @@ export class KeeperOverlay {
   }
 
   /** Publishes this host's endpoints, and follows those of the others. */
-  async join(attachment: ClusterAttachment): Promise<void> {
-    const { gossip, publishedVtep: vtep = attachment.vtep } = attachment;
-    await this.#networks.join(attachment);
-    gossip.watch(peerTable, undefined, (change) => this.#yieldTo(change, gossip, vtep));
+  async joinCluster(attachment: ClusterAttachment): Promise<string[]> {
+    const failures = await this.#networks.join(attachment);
     everyTick(resyncIntervalMs, () => {
       this.#networks.resynchronize();
       this.#host.encryption.resynchronize();
     });
+    return failures;
   }
 
-  networkIds(): string[] {
-    return this.#networks.ids();
-  }
-
-  /** @returns the endpoints that still have their address. */
-  endpoints(): KeptEndpoint[] {
-    return this.#networks.list().flatMap(({ network, endpoints }) =>
-      endpoints
-        .filter(({ endpoint }) => !this.#yielded.has(endpoint.id))
-        .map(({ containerId, endpoint: { id, address } }) => {
-          return { id, containerId, networkId: network.id, address: plainAddress(address) };
-        }),
-    );
+  networks(): LocalNetwork[] {
+    return this.#networks.list();
   }
 
   async #adopt(stored: StoredContainer): Promise<void> {
@@ -121,17 +95,6 @@ export class KeeperOverlay {
       if (network === undefined) throw new Error(`network ${endpoint.network.name} has no record`);
       await this.#networks.adopt(network);
       await this.#networks.attach(container, spec, endpoint, true);
-    }
-  }
-
-  /** After `node rm`, the managers give this host's addresses to others. Its old records must not compete with theirs. */
-  #yieldTo({ type, networkId, value }: TableChange, gossip: NetworkDB, ownVtep: string): void {
-    const peer = type === 'delete' ? undefined : decodePeer(value);
-    if (peer === undefined || peer.vtep === ownVtep) return;
-    for (const { key, value: own, owner } of [...gossip.entries(peerTable, networkId)]) {
-      if (owner !== gossip.nodeName || decodePeer(own)?.address !== peer.address) continue;
-      this.#yielded.add(key);
-      gossip.deleteEntry(peerTable, networkId, key);
     }
   }
 }

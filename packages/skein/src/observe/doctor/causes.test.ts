@@ -92,6 +92,19 @@ test('a stopped daemon is the cause only while its host answers', () => {
   assert.deepEqual([because(true), because(false)], ['skeind has stopped', undefined]);
 });
 
+test('a daemon that is locked or fails to start does not count as stopped', () => {
+  const explain = (swarmState: 'locked' | 'error') => {
+    const nodes = cluster.nodes.map((node) => (node.id === secondId ? { ...node, ready: false, manager: true } : node));
+    const scene = away('it does not answer');
+    const silent = scene.silent?.map((each) => ({ ...each, swarmState })) ?? [];
+    const snapshot = { ...recorded, ...scene, silent, cluster: { ...cluster, nodes, autolock: true } };
+    const { because, remedy } = reportOn([snapshot], ['nodes']).findings[0] ?? {};
+    return [because, remedy];
+  };
+  assert.deepEqual(explain('locked'), ['it has restarted, and is locked', 'on node2: docker swarm unlock']);
+  assert.deepEqual(explain('error'), ['its swarm node fails to start', 'on node2, this shows the error: skein doctor']);
+});
+
 test('a silent port is blamed on a firewall only if another port of the host answers', () => {
   const because = (error: string) => {
     const swarm = { state: 'active', error: '', managers: [{ nodeId: secondId, address, port: 2377, error }] };

@@ -255,6 +255,8 @@ export type Snapshot = {
 
 export type SilentNode = PeerFacts & {
   readonly reason: string;
+  /** Its daemon runs, but its swarm node is locked or fails to start. */
+  readonly swarmState?: 'locked' | 'error';
   /** It accepts connections, but did not answer in time. */
   readonly busy?: boolean;
   /** It has answered, but is too broken to collect its facts. */

@@ -32,6 +32,8 @@ export interface OwnManager {
 export interface AgentOptions {
   readonly executor: Executor;
   readonly fence?: HostFence | undefined;
+  /** Awaited when the start can no longer fail, and before the executor gets any call. Must not reject. */
+  readonly beforeRunning?: () => Promise<void>;
   /** The agent follows its renewals, adopts new roots and requests renewal when the role changes. */
   readonly identity: NodeIdentity;
   /** `host:port` of the first managers to try. The agent remembers those of its last session as well. */
@@ -116,6 +118,7 @@ export class Agent {
       managers,
       openTaskDatabase(join(options.stateDirectory, taskFile), options.logger),
     );
+    await options.beforeRunning?.();
     agent.#worker.start();
     options.identity.startRenewal(() => managers.addresses().map((address) => agent.#route(address)));
     agent.#running = agent.#sessions.run(agent.#closing.signal);

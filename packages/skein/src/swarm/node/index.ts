@@ -19,5 +19,6 @@ export { openSwarmNode } from './node.ts';
 export { agentDirectory, certificateDirectory, managerDirectory, readMembership, writeMembership } from './state.ts';
 export type {
   HostExecutorFactory,
+  StandIn,
   SwarmNode,
 } from './types.ts';

@@ -20,12 +20,13 @@ import {
   wireguardKeys,
   writeMembership,
 } from './state.ts';
-import type { HostExecutor, HostExecutorFactory } from './types.ts';
+import type { HostExecutor, HostExecutorFactory, StandIn } from './types.ts';
 
 export interface MembershipContext {
   readonly stateDirectory: string;
   readonly logger: Logger;
   readonly createExecutor: HostExecutorFactory;
+  readonly standIn?: StandIn;
   /** Routes of this host. The cluster's networks must not overlap them. */
   readonly localRoutes: () => readonly LocalRoute[];
   /** For a manager of this node. */
@@ -113,6 +114,7 @@ export class Membership implements AsyncDisposable {
     membership.#agent = await Agent.start({
       executor: host.executor,
       fence: host.fence,
+      beforeRunning: async () => await context.standIn?.end(),
       identity,
       managers: state.role === 'manager' ? [advertised, ...state.managers] : state.managers,
       ownManager: () => (membership.#manager === undefined ? undefined : own),

@@ -64,8 +64,8 @@ const recoverInPublic = `give a private --data-path-addr, or accept plaintext wi
 const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */
 const majorityTimeoutMs = 5_000;
-/** Delays between attempts to start a node (moby daemon/cluster: reconnect delays). */
-const restartPace = { firstMs: 1_000, longestMs: 30_000 };
+/** Delays between attempts to start a node. A new leader gives it only three heartbeats. */
+const restartPace = { firstMs: 1_000, longestMs: 5_000 };
 
 /** A `locked` manager waits for its key. A `stopped` node is about to start, or its start has failed. */
 type Phase =
@@ -132,6 +132,7 @@ class Node implements SwarmNode {
     if (state.role === 'manager' && this.#keys.isLocked) {
       this.#phase = { kind: 'locked', state };
       logger.warn('the manager is locked and waits for "docker swarm unlock"; its containers keep running');
+      this.#context.standIn?.begin('locked');
       await killStrayEtcd(managerDirectory(stateDirectory)).catch((error: unknown) =>
         logger.error({ err: error }, 'could not stop the etcd of an earlier run'),
       );
@@ -299,6 +300,7 @@ class Node implements SwarmNode {
     const membership = this.#phase.membership ?? (await this.#startToLeave());
     this.#phase = { kind: 'outside' };
     this.#error = '';
+    await this.#context.standIn?.end();
     if (membership) await membership.leave();
     else await removeMembership(this.#context.stateDirectory);
   }
@@ -498,7 +500,9 @@ class Node implements SwarmNode {
   /** Logs why a start has failed, and keeps trying. */
   #startLater(error: unknown): void {
     this.#failed(error);
-    if (this.#phase.kind === 'stopped') this.#restarting = this.#keepStarting(this.#phase.state);
+    if (this.#phase.kind !== 'stopped') return;
+    this.#context.standIn?.begin('error');
+    this.#restarting = this.#keepStarting(this.#phase.state);
   }
 
   async #keepStarting(state: MembershipState): Promise<void> {
@@ -517,8 +521,8 @@ class Node implements SwarmNode {
   }
 
   #failed(error: unknown): void {
+    if (errorText(error) !== this.#error) this.#context.logger.error({ err: error }, 'failed to start the swarm node');
     this.#error = errorText(error);
-    this.#context.logger.error({ err: error }, 'failed to start the swarm node');
   }
 
   #identityContext() {

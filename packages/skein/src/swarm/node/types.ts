@@ -129,6 +129,13 @@ export interface SwarmNode extends AsyncDisposable {
   announceShutdown(): Promise<void>;
 }
 
+/** Keeps this host's tasks within reach of the other hosts while the node has no agent. */
+export interface StandIn {
+  begin(state: 'locked' | 'error'): void;
+  /** Resolves when the gossip's port is free. Never rejects. */
+  end(): Promise<void>;
+}
+
 /** The host's executor while the host is in a swarm. Disposing it keeps containers and traffic running. */
 export interface HostExecutor extends AsyncDisposable {
   readonly executor: Executor;

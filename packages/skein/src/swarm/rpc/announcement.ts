@@ -1,6 +1,7 @@
 /** The text with which a node tells others in gossip that it answers questions: `skein 1 <node ID> <host name>`. */
-import type { PeerInfo } from '@skein/gossip';
+
 import { parseAddress } from '@skein/gossip';
+import type { PeerInfo } from '../../net/cluster/index.ts';
 import { isKeeperName } from '../../net/discovery/kept-records.ts';
 import type { QueriedNode } from './types.ts';
 
@@ -18,12 +19,12 @@ export const hostnameIn = (meta: string): string => announced.exec(meta)?.[2] ??
  */
 export function queriedNodes(peers: readonly PeerInfo[], port: number): QueriedNode[] {
   const nodes = new Map<string, QueriedNode>();
-  for (const { name, address, state, networks, meta, returned } of peers) {
+  for (const { name, address, state, networks, meta, returned, swarmState } of peers) {
     const { host } = parseAddress(address, port);
     const alive = state === 'alive' || state === 'suspect';
     if (state === 'left' || (nodes.get(host)?.alive && !alive)) continue;
     const [, nodeId = '', hostname = ''] = announced.exec(meta) ?? [];
-    const kept = isKeeperName(name) && { isKept: true as const };
+    const kept = isKeeperName(name) && { isKept: true as const, ...(swarmState && { swarmState }) };
     nodes.set(host, { nodeId, hostname, address: host, answers: nodeId !== '', alive, ...kept, networks, returned });
   }
   const living = new Set([...nodes.values()].filter(({ alive }) => alive).map(({ nodeId }) => nodeId));

@@ -27,7 +27,7 @@ const channelTimeoutMs = 15_000;
 /** Nodes that try to relay a question. The first that reaches the target does it. */
 const maximumRelays = 2;
 
-type Address = Pick<QueriedNode, 'nodeId' | 'address' | 'isKept'>;
+type Address = Pick<QueriedNode, 'nodeId' | 'address' | 'isKept' | 'swarmState'>;
 
 export interface Asker {
   /** Gossip port of every node. */
@@ -96,9 +96,15 @@ export async function openChannel(
   return new Channel(socket.setNoDelay()).closeOn(signal);
 }
 
+const keptReasons = {
+  stopped: 'skeind has stopped, and its keeper took over',
+  locked: 'the manager is locked',
+  error: 'its swarm node fails to start',
+} as const;
+
 /** A keeper accepts the connection for its gossip, and then closes it. That error would mislead. */
-function silenceOf({ address, isKept }: Address, { port }: Asker, cause: unknown): string {
-  const reason = isKept ? 'skeind has stopped, and its keeper took over' : errorText(cause);
+function silenceOf({ address, isKept, swarmState }: Address, { port }: Asker, cause: unknown): string {
+  const reason = isKept ? keptReasons[swarmState ?? 'stopped'] : errorText(cause);
   return `${address} does not answer on TCP ${port}: ${reason}`;
 }
 

@@ -1,7 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
-import { GOSSIP_PORT, type PeerInfo } from '@skein/gossip';
+import { GOSSIP_PORT } from '@skein/gossip';
 import { type Logger, SkeinError } from '../../base/index.ts';
+import type { PeerInfo } from '../../net/cluster/index.ts';
 import type { NodeIdentity } from '../../swarm/identity/index.ts';
 import { queriedNodes } from './announcement.ts';
 import { Channel } from './channel.ts';

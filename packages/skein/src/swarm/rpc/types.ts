@@ -56,6 +56,8 @@ export interface QueriedNode {
   readonly alive: boolean;
   /** Its keeper has taken the place of its daemon in gossip. */
   readonly isKept?: true;
+  /** With `isKept`: its daemon runs, but its swarm node is locked or fails to start. */
+  readonly swarmState?: 'locked' | 'error';
   /** IDs of the overlay networks that it is on. */
   readonly networks: readonly string[];
   /** The last times when gossip had lost it and it came back; milliseconds since the epoch. */

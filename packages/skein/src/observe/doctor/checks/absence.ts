@@ -83,6 +83,12 @@ export const refusalCauses = (host: string, port: number, unit = 'skein'): Possi
   },
 ];
 
+/** Explains a daemon that runs without its swarm node. */
+export const explainIdle = (host: string, state: NonNullable<SilentNode['swarmState']>) =>
+  state === 'locked'
+    ? { because: 'it has restarted, and is locked', remedy: `on ${host}: docker swarm unlock` }
+    : { because: 'its swarm node fails to start', remedy: `on ${host}, this shows the error: skein doctor` };
+
 /** Explains a node that has not answered the doctor. */
 export function explainSilence(view: View, silent: SilentNode): Explanation {
   const { address, reason, answers } = silent;
@@ -93,6 +99,7 @@ export function explainSilence(view: View, silent: SilentNode): Explanation {
       because: `${asker.hostname} has lost its own address`,
       remedy: `follow the finding about ${asker.hostname}`,
     };
+  if (silent.swarmState) return explainIdle(host, silent.swarmState);
   const wasKept = reason.includes('skeind has stopped');
   const isGone = view.snapshot.cluster?.nodes.some(
     (each) => each.address === address && !each.ready && !each.hostAnswers,
@@ -157,12 +164,17 @@ export function explainRunning(view: View, host: HostFacts): Explanation {
 }
 
 /** @returns the managers that certainly do not vote, each with the evidence. */
-export function absentManagers(view: View): { hostname: string; seen: string }[] {
+export function absentManagers(view: View): { hostname: string; seen: string; remedy?: string }[] {
   const attempts = managerAttempts(view);
   return (view.snapshot.cluster?.nodes ?? []).flatMap(({ id, hostname, manager }) => {
     if (!manager) return [];
     const host = view.hosts.find(({ node }) => node.id === id);
     if (host) return etcdFault(host) ? { hostname, seen: `the etcd of ${hostname} is down` } : [];
+    const { swarmState } = view.snapshot.silent.find(({ nodeId }) => nodeId === id) ?? {};
+    if (swarmState) {
+      const seen = `${hostname} ${swarmState === 'locked' ? 'is locked' : 'fails to start'}`;
+      return { hostname, seen, remedy: explainIdle(hostname, swarmState).remedy };
+    }
     const toIt = attempts.filter(({ nodeId }) => nodeId === id);
     if (toIt.some(({ error }) => isRefusal(error))) return { hostname, seen: `${hostname} refuses connections` };
     const isSilent = view.snapshot.silent.some(({ nodeId, alive }) => nodeId === id && !alive);

@@ -5,7 +5,7 @@ import type { ClusterFacts, HostFacts, SilentNode } from '../../model/facts.ts';
 import type { Explanation, Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
 import { plural, type View } from '../view.ts';
-import { explainRunning, explainSilence, silenceCauses } from './absence.ts';
+import { explainIdle, explainRunning, explainSilence, silenceCauses } from './absence.ts';
 import { checkEtcd, etcdFault } from './etcd.ts';
 import { checkManagerPorts, checkQuorum } from './quorum.ts';
 
@@ -209,14 +209,11 @@ function explainAway(view: View, node: Node): Explanation {
       : { seen: 'neither the leader nor the gossip hears from it', possible: silenceCauses(view, node.address) },
     node,
   );
-  const mayBeLocked = node.manager && view.snapshot.cluster?.autolock && !silent?.busy;
+  const mayBeLocked = node.manager && view.snapshot.cluster?.autolock && !silent?.busy && !silent?.swarmState;
   if (!mayBeLocked) return explanation;
-  // A locked manager is as silent as one that does not run, and its keeper may still answer for it.
-  const lock = {
-    cause: 'it has restarted, and is locked',
-    test: `on ${nameOf(node)}: docker info shows "Swarm: locked"`,
-    remedy: `on ${nameOf(node)}: docker swarm unlock`,
-  };
+  // After a reboot, a locked manager has no keys to gossip with. A stopped one will be locked when it starts.
+  const { because: cause, remedy } = explainIdle(nameOf(node), 'locked');
+  const lock = { cause, test: `on ${nameOf(node)}: docker info shows "Swarm: locked"`, remedy };
   if (explanation.possible) return { ...explanation, possible: [lock, ...explanation.possible] };
   return { ...explanation, remedy: `${explanation.remedy}. If it is locked then, ${lock.remedy}` };
 }

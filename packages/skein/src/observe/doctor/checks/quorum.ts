@@ -97,7 +97,7 @@ function explainLeaderless(view: View): Explanation {
   const facts = [...absent.map(({ seen }) => seen), ...(blocked ? [`${blocked.seen}: ${blocked.because}`] : [])];
   const rule = `More than half of the managers (${managersOf(view).join(', ')}) have to run and reach each other`;
   const seen = `${facts.join('; ') || `the etcd of ${node.hostname} has no leader`}. ${rule}`;
-  const remedy = blocked?.remedy ?? view.hosts.map(etcdFault).find(Boolean)?.remedy;
+  const remedy = [blocked, ...view.hosts.map(etcdFault), ...absent].find((each) => each?.remedy)?.remedy;
   if (remedy !== undefined) return { seen, remedy };
   const [first] = absent;
   if (!first) return { seen, remedy: 'run skein doctor on the other managers, and read journalctl -u skein' };
