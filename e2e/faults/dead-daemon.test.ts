@@ -141,6 +141,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
     const directory = agentDirectory(join(lab.host('node2').paths.data, 'swarm'));
     const before = answers(fresh).length + 1;
     await lab.stopDaemon('node2', 'SIGKILL');
+    // The daemon then lacks its saved policy rules, too.
     renameSync(directory, `${directory}.away`);
     writeFileSync(directory, '');
     await lab.startDaemon('node2');

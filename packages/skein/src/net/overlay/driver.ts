@@ -143,9 +143,12 @@ class Driver implements OverlayDriver {
   }
 
   async setRules(rules: RuleSet): Promise<void> {
-    await this.#queue.run(() => {
+    await this.#queue.run(async () => {
+      const hadRules = this.#host.enforcement.rules !== undefined;
       this.#host.enforcement.rules = rules;
-      return enforceAll(this.#networks.guards());
+      await enforceAll(this.#networks.guards());
+      // Without its saved rules, this host could not publish the load balancer of a guarded network.
+      if (!hadRules && this.#networks.isInCluster) this.#networks.ensureLoadBalancers();
     });
   }
 
