@@ -36,15 +36,25 @@ test('servers move to a bigger disk', async (context) => {
       assert.equal(await server.run('cat /mnt/big/skein/volumes/db/_data/rows'), rows);
       return true;
     });
+  const createWriter = (name: string) =>
+    manager.run(
+      `docker service create -d --no-resolve-image --name ${name} --constraint node.role==manager --mount src=${name},dst=/data ${writer}`,
+    );
+  const tasksOf = (name: string) =>
+    manager.run(`docker service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' ${name}`);
 
-  await context.test('the manager follows the manual, while systemd runs its daemon', async () => {
+  await context.test('the manager follows the manual, while the worker is down', async () => {
+    await worker.run('systemctl stop skein');
     assert.match(await manager.run(steps), /^Stopping skein.service\nStopping 1 container\n/);
     await hasRows(manager, 'started\nstopped\nstarted\n');
+    await createWriter('fresh');
+    await until('a task with a new volume runs', async () => (await tasksOf('fresh')).startsWith('Running'));
+    await manager.run('docker service rm fresh');
   });
 
   await context.test("the worker first tries Docker's routine, which the daemon refuses once", async () => {
     await worker.run(`set -e
-      systemctl stop skein; cp -a /var/lib/skein /mnt/big/
+      systemctl start skein; systemctl stop skein; cp -a /var/lib/skein /mnt/big/
       mkdir -p /etc/skein; echo '{"data-root": "/mnt/big/skein"}' >/etc/skein/daemon.json`);
     await assert.rejects(worker.run('systemctl start skein'));
     await until('the journal says why', () => worker.run('journalctl -u skein | grep "1 container still writes to"'));
@@ -60,5 +70,17 @@ test('servers move to a bigger disk', async (context) => {
     await until('the daemon has failed', () => manager.run('journalctl -b -u skein | grep "Failed with result"'));
     await manager.run('mount --bind /var/lib/big /mnt/big');
     await hasRows(manager, 'started\nstopped\nstarted\nstopped\nstarted\n');
+  });
+
+  await context.test('a copy of the outdated original is a restore, and waits for the worker', async () => {
+    await worker.run('systemctl stop skein');
+    await manager.run(`set -e
+      skein daemon --stop-containers
+      rm -r /mnt/big/skein; rsync -aHAXS --numeric-ids /var/lib/skein.old/ /mnt/big/skein/
+      systemctl start skein`);
+    await createWriter('doubtful');
+    await until('the task waits', async () => (await tasksOf('doubtful')).includes('away since the restore'));
+    await worker.run('systemctl start skein');
+    await until('the task runs', async () => (await tasksOf('doubtful')).startsWith('Running'));
   });
 });

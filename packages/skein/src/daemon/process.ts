@@ -1,4 +1,5 @@
 /** Everything that the daemon's parts share: settings, directories, stored state, log and events. */
+
 import { rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ import { pathsOf, protectDirectories } from './paths.ts';
 import { prepareServiceSockets } from './service-sockets.ts';
 import { UseRecord } from './stored-state/in-use.ts';
 import { openStoredState } from './stored-state/index.ts';
+import { followLatestStore } from './stored-state/latest-store.ts';
 import { refuseOutdatedCopy } from './stored-state/outdated-copy.ts';
 import { checkSettings, logLevelOf } from './translate.ts';
 
@@ -46,6 +48,7 @@ export async function openProcess(
   parts.use(lockDataRoot(paths.dataRoot, paths.execRoot));
   const layout = layoutOf(paths.dataRoot);
   if (purpose === 'serve') refuseOutdatedCopy(paths, log('state'));
+  if (!isPurge) parts.use(await followLatestStore(paths, log('state')));
   const stored = await openStoredState(paths, log('state'), isPurge);
   if (purpose === 'serve') await preferDaemon(settings['cgroup-parent'], log('daemon'));
   parts.use(new IdleCollector());

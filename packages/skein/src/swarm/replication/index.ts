@@ -7,7 +7,7 @@ export { auditReplication } from './audit.ts';
 export { noLeader, tooOldToManage } from './errors.ts';
 export { etcdRelease, findEtcd, releaseBefore36 } from './etcd-program.ts';
 export { killStrayEtcd, openReplication, storePath } from './replication.ts';
-export { noticeRestore } from './restored.ts';
+export { acceptMove, digestOfLatest, noticeRestore } from './restored.ts';
 export { hasVote, readSavedState } from './saved-state.ts';
 export { leaderTimeoutMs } from './timing.ts';
 export type {

@@ -1,5 +1,6 @@
 /** Tells whether a manager's files have gone back in time. A restored manager starts and leads before `--force-new-cluster`. */
-import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { closeSync, createReadStream, existsSync, openSync, readSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { removeDurably, unfinishedSuffix, writeDurablySync } from '../../base/state/index.ts';
 import { storePath } from './replication.ts';
@@ -19,6 +20,29 @@ export function noticeRestore(directory: string, isForced: boolean): { forget():
   if (!(isForced || isMarked || isBackup(storePath(directory)) || isUnpacked(directory))) return undefined;
   writeDurablySync(mark, '');
   return { forget: () => removeDurably(mark) };
+}
+
+/**
+ * Call it when the manager has stopped. Keep the result where no backup and no image of the disk has it, and only until the next start.
+ * @returns undefined if there is no store, or if it is a copy that no manager has noticed yet.
+ */
+export async function digestOfLatest(directory: string): Promise<string | undefined> {
+  return existsSync(storePath(directory)) && !isUnpacked(directory) ? await digestOf(directory) : undefined;
+}
+
+/** A copy that equals the latest store has only moved. This takes the sign of a restore from it. */
+export async function acceptMove(directory: string, latest: string): Promise<void> {
+  if (!existsSync(storePath(directory)) || !isUnpacked(directory) || (await digestOf(directory)) !== latest) return;
+  const now = new Date();
+  utimesSync(directory, now, now);
+}
+
+/** After a crash, the last changes are only in the write-ahead log. */
+async function digestOf(directory: string): Promise<string> {
+  const hash = createHash('sha256');
+  for (const path of [storePath(directory), `${storePath(directory)}-wal`].filter(existsSync))
+    for await (const bytes of createReadStream(path)) hash.update(bytes);
+  return hash.digest('hex');
 }
 
 /** A store that was opened has a write-ahead log. The copy in `skein swarm backup` has none, in all releases. */
