@@ -39,7 +39,7 @@ class NameService implements Discovery {
   readonly #starting: StartingNames;
   readonly #callers: EarlyCallers;
   readonly #listed: ListedNames;
-  #endedTasks: ServiceList['endedTasks'] = new Set();
+  #endedTasks: ServiceList['endedTasks'] = new Map();
   /** This host's endpoints by ID. BOUNDED by its containers. */
   readonly #own = new Map<string, { endpoint: PublishedEndpoint; isDisabled: boolean }>();
   /** Endpoint ID → network ID, for the records of other nodes. BOUNDED by the records in gossip. */
@@ -226,7 +226,7 @@ class NameService implements Discovery {
   /** A record whose owner is present counts more than the manager's word. */
   #forgetIfEnded(endpointId: string): void {
     const isOwnerless = this.#unconfirmed.has(endpointId) || this.#names.isLost(endpointId);
-    if (isOwnerless && this.#endedTasks.has(this.#names.placeOf(endpointId))) this.#forget(endpointId);
+    if (isOwnerless && this.#names.isAmong(endpointId, this.#endedTasks)) this.#forget(endpointId);
   }
 
   #learn(endpointId: string, networkId: string, value: Uint8Array | undefined): void {

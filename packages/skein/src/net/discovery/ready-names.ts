@@ -1,6 +1,9 @@
 /** The endpoints that take traffic, as the daemon has told them to the name server. */
+
+import { isListedAsEnded } from './ended.ts';
 import { type Fact, factKey, type NameServer } from './name-server/types.ts';
 import { CountedValues, type NamedEndpoint, namesOf } from './names.ts';
+import type { ServiceList } from './types.ts';
 
 type Ready = Extract<Fact, { kind: 'ready' }>;
 
@@ -30,10 +33,9 @@ export class ReadyNames {
     return this.#known.get(id)?.isLost === true;
   }
 
-  /** @returns `NETWORK_ID ADDRESS`. */
-  placeOf(id: string): string {
+  isAmong(id: string, ended: ServiceList['endedTasks']): boolean {
     const known = this.#known.get(id);
-    return known ? placeOf(known) : '';
+    return known !== undefined && isListedAsEnded(ended, known.networkId, known.record.endpointIp, known.record);
   }
 
   delete(id: string): void {

@@ -42,8 +42,11 @@ export interface Resolver {
 export interface ServiceList {
   /** Their names and virtual IPs exist also without a task. An unchanged service is the same object as before. */
   readonly services: readonly ListedService[];
-  /** Tasks that have ended, although nobody may have deleted their records. Each is `NETWORK_ID ADDRESS`. */
-  readonly endedTasks: ReadonlySet<string>;
+  /**
+   * Tasks that have ended, although nobody may have deleted their records: `NETWORK_ID ADDRESS` → the ID of the task, or the
+   * short ID of a standalone container. A leader of 0.5.0 leaves it empty.
+   */
+  readonly endedTasks: ReadonlyMap<string, string>;
 }
 
 /** Where a published port is open. An empty list does not restrict it. */

@@ -53,9 +53,10 @@ export class NodeServiceList {
     return Boolean(this.#services.get(serviceId)?.waitMs);
   }
 
-  #apply({ services, removedIds, endedTasks }: ServiceListChange): void {
+  #apply({ services, removedIds, endedTasks, endedIds }: ServiceListChange): void {
     for (const id of removedIds) this.#services.delete(id);
     for (const service of services) this.#services.set(service.id, service);
-    this.#options.apply({ services: [...this.#services.values()], endedTasks: new Set(endedTasks) });
+    const ended = new Map(endedTasks.map((place) => [place, endedIds[place] ?? '']));
+    this.#options.apply({ services: [...this.#services.values()], endedTasks: ended });
   }
 }

@@ -873,6 +873,13 @@ export declare type ServiceListChange = Message<"docker.swarmkit.v1.ServiceListC
    * @generated from field: repeated string ended_tasks = 3;
    */
   endedTasks: string[];
+
+  /**
+   * Each of those to the ID of its task, or to the short ID of its standalone container. 0.5.0 sends none.
+   *
+   * @generated from field: map<string, string> ended_ids = 1090;
+   */
+  endedIds: { [key: string]: string };
 };
 
 /**

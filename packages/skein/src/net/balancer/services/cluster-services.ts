@@ -18,7 +18,7 @@ export class ClusterServices implements Disposable {
   readonly #changed: (networkId: string) => void;
   readonly #waits = new Waits();
   #waitMs: ReadonlyMap<string, number> = new Map();
-  #endedTasks: ServiceList['endedTasks'] = new Set();
+  #endedTasks: ServiceList['endedTasks'] = new Map();
   /** Network ID → addresses of tasks that have ended with their host. BOUNDED like `#known`. */
   readonly #dead = new Map<string, string[]>();
   /** Results of `virtualServices`, by those of the table. */

@@ -145,9 +145,9 @@ test('if there are current tasks, only those get new flows, whatever happened be
 
 test('a task that has ended leaves with both of its addresses, but only if its owner is lost', () => {
   const table = new ServiceTable();
-  table.set(network, 'a', record('10.0.0.5', { name: 'web.1' }), 0);
-  table.set(network, 'a ipv6', record('fd00::5', { name: 'web.1', virtualIp: '' }), 0);
-  const ended = new Set([`${network} 10.0.0.5`]);
+  table.set(network, 'a', record('10.0.0.5', { name: 'web.1.id' }), 0);
+  table.set(network, 'a ipv6', record('fd00::5', { name: 'web.1.id', virtualIp: '' }), 0);
+  const ended = new Map([[`${network} 10.0.0.5`, 'id']]);
   assert.deepEqual([...table.deleteEnded(ended, 1)], []);
   for (const id of ['a', 'a ipv6']) table.lose(network, id, Number.POSITIVE_INFINITY, 1);
   assert.deepEqual([...table.deleteEnded(ended, 2)], [[network, ['10.0.0.5', 'fd00::5']]]);

@@ -9,7 +9,8 @@
  * flows, but gets new ones only if there is no other task.
  */
 import { isIPv6 } from 'node:net';
-import type { TaskBalancing } from '../../discovery/types.ts';
+import { isListedAsEnded } from '../../discovery/ended.ts';
+import type { ServiceList, TaskBalancing } from '../../discovery/types.ts';
 import { parseRangeKey, portsIn } from '../ports/port-ranges.ts';
 import type { PortProtocol, PortScope } from '../types.ts';
 import { type Callers, callersOf } from './callers.ts';
@@ -228,13 +229,13 @@ export class ServiceTable {
 
   /**
    * Deletes the records of lost owners whose tasks have ended.
-   * @param ended as in `ServiceList`. @returns the addresses of those tasks by network.
+   * @returns the addresses of those tasks by network.
    */
-  deleteEnded(ended: ReadonlySet<string>, now: number): Map<string, string[]> {
+  deleteEnded(ended: ServiceList['endedTasks'], now: number): Map<string, string[]> {
     const deleted = new Map<string, string[]>();
     for (const [networkId, network] of this.#networks) {
       const lost = lostEntries(network).map(([, { record }]) => record);
-      const isListed = ({ address }: BackendRecord): boolean => ended.has(`${networkId} ${address}`);
+      const isListed = (record: BackendRecord): boolean => isListedAsEnded(ended, networkId, record.address, record);
       // Nodes derive the IPv6 addresses of the ingress network, so the manager cannot list them.
       const names = new Set(lost.filter(isListed).flatMap(({ name }) => name ?? []));
       const addresses = lost

@@ -1,9 +1,9 @@
 /**
  * The tasks that have ended without a daemon that could delete their records in gossip. Other nodes would keep those records
- * as a last resort, and their clients would hang. Nodes know such a task by its addresses.
+ * as a last resort, and their clients would hang. Nodes know such a task by its addresses and its ID.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../../base/index.ts';
+import { type Clock, shortId } from '../../../base/index.ts';
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
@@ -18,9 +18,9 @@ export class EndedTasks {
   readonly #clock: Clock;
   /** Node ID → when its last session began. BOUNDED by the nodes. */
   readonly #sessions = new Map<string, number>();
-  /** Address → when its task ended. BOUNDED by the tasks that end within `staleMs`. */
-  readonly #recent = new Map<string, number>();
-  #addresses: readonly string[] = [];
+  /** By address. BOUNDED by the tasks that end within `staleMs`. */
+  readonly #recent = new Map<string, { readonly id: string; readonly endedAt: number }>();
+  #listed: ReadonlyMap<string, string> = new Map();
 
   constructor(store: Pick<Store, 'view'>, clock: Clock) {
     this.#store = store;
@@ -28,9 +28,9 @@ export class EndedTasks {
     store.view((tx) => this.#collect(tx));
   }
 
-  /** As `NETWORK_ID ADDRESS`. It is the same array as long as they are the same. */
-  get addresses(): readonly string[] {
-    return this.#addresses;
+  /** `NETWORK_ID ADDRESS` → ID. It is the same map as long as they are the same. */
+  get listed(): ReadonlyMap<string, string> {
+    return this.#listed;
   }
 
   /** A new session may be that of a new daemon, which does not own the records of the former one. */
@@ -59,17 +59,17 @@ export class EndedTasks {
       const reused = addressesOf(task).filter((address) => this.#recent.delete(address));
       return reused.length > 0 || isSilent(tx.get('node', task.nodeId));
     }
-    const now = this.#clock.elapsed();
+    const [id, now] = [idOf(task), this.#clock.elapsed()];
     // A task that was deleted or orphaned may still run, unless its host was silent.
     const isReported = !isAlive(task) && stateOf(task) !== TaskState.ORPHANED;
     const isNewSession = now - (this.#sessions.get(task.nodeId) ?? Number.NEGATIVE_INFINITY) < staleMs;
-    const ended = isReported && isNewSession ? addresses : addresses.filter((each) => this.#addresses.includes(each));
-    for (const address of ended) this.#recent.set(address, now);
+    const ended = isReported && isNewSession ? addresses : addresses.filter((each) => this.#listed.get(each) === id);
+    for (const address of ended) this.#recent.set(address, { id, endedAt: now });
     return ended.length > 0;
   }
 
   #collect(tx: ReadTransaction): void {
-    for (const [address, endedAt] of this.#recent)
+    for (const [address, { endedAt }] of this.#recent)
       if (this.#clock.elapsed() - endedAt > staleMs) this.#recent.delete(address);
     const givenUp = tx
       .list('node')
@@ -79,13 +79,18 @@ export class EndedTasks {
         const isPatient = status?.message === messages.hostGone;
         return tx.tasksByNode(id).filter((task) => isOnNode(task) && !(isPatient && isWanted(task)));
       });
-    const addresses = [...new Set([...this.#recent.keys(), ...givenUp.flatMap(addressesOf)])].sort();
-    if (!isDeepStrictEqual(addresses, this.#addresses)) this.#addresses = addresses;
+    const listed = new Map([...this.#recent].map(([address, { id }]) => [address, id]));
+    for (const task of givenUp) for (const address of addressesOf(task)) listed.set(address, idOf(task));
+    if (!isDeepStrictEqual(listed, this.#listed)) this.#listed = listed;
   }
 }
 
 const addressesOf = ({ networks }: Task): string[] =>
   networks.flatMap(({ network, addresses }) => addresses.map((address) => `${network?.id} ${address.split('/')[0]}`));
+
+/** A standalone container's record does not name the task that attaches it. */
+const idOf = ({ id, spec }: Task): string =>
+  spec?.runtime.case === 'attachment' ? shortId(spec.runtime.value.containerId) : id;
 
 /** Not even its kernel answers. */
 const isSilent = (node: Node | undefined): boolean =>

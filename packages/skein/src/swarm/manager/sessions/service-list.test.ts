@@ -118,21 +118,22 @@ test('a port with a scope is listed only with it', async () => {
 
 test('a replaced task has ended when its host is silent, but not under a silent daemon', async () => {
   await using cluster = new TestCluster();
-  const { feed, setDown, place } = scene(cluster);
-  const address = place();
+  const { feed, setDown, place, task } = scene(cluster);
+  const [address, { id }] = [place(), task()];
   setDown(messages.heartbeatFailure, true);
-  assert.deepEqual(feed.current.endedTasks, []);
+  assert.deepEqual(changeOf(feed.current).endedTasks, []);
   setDown(messages.heartbeatFailure, false);
-  assert.deepEqual(feed.current.endedTasks, [address]);
+  assert.deepEqual(changeOf(feed.current).endedTasks, [address]);
+  assert.deepEqual(changeOf(feed.current).endedIds, { [address]: id });
 });
 
 test('a task that nothing replaces has ended when its silent host has missed the heartbeats', async () => {
   await using cluster = new TestCluster();
   const { feed, setDown, place, listed } = scene(cluster, label('skein.failover', 'never'));
   setDown(messages.hostGone, false);
-  assert.deepEqual(feed.current.endedTasks, []);
+  assert.deepEqual(changeOf(feed.current).endedTasks, []);
   setDown(messages.heartbeatFailure, false);
-  assert.deepEqual(feed.current.endedTasks, [place()]);
+  assert.deepEqual(changeOf(feed.current).endedTasks, [place()]);
   assert.equal(listed()?.expectsTask, false);
 });
 
@@ -144,16 +145,16 @@ test('a task has ended when its dead host is removed before it counts as down', 
   cluster.changeNode('n1', (node) => Object.assign(node.spec ?? {}, { desiredRole: NodeRole.WORKER }));
   cluster.control.removeNode('n1', true);
   cluster.run(1_000);
-  assert.deepEqual(feed.current.endedTasks, [address]);
+  assert.deepEqual(changeOf(feed.current).endedTasks, [address]);
 });
 
 test('an end that a new daemon reports is listed, and an ordinary one is not', async () => {
   await using cluster = new TestCluster();
   const { feed, ended, fail, place } = scene(cluster);
   fail(false);
-  assert.deepEqual(feed.current.endedTasks, []);
+  assert.deepEqual(changeOf(feed.current).endedTasks, []);
   const address = place();
   ended.sessionBegan('n1');
   fail(false);
-  assert.deepEqual(feed.current.endedTasks, [address]);
+  assert.deepEqual(changeOf(feed.current).endedTasks, [address]);
 });

@@ -23,7 +23,7 @@ import { expectsTask } from './expected-task.ts';
 /** Never changed: a change makes a new one, which shares the other services. */
 export interface ServiceList {
   readonly services: ReadonlyMap<string, ListedService>;
-  readonly endedTasks: readonly string[];
+  readonly endedTasks: EndedTasks['listed'];
 }
 
 export class ServiceListFeed {
@@ -35,7 +35,7 @@ export class ServiceListFeed {
     this.#store = store;
     this.#ended = ended;
     const all = store.view((tx) => tx.list('service').flatMap((service) => listed(tx, service) ?? []));
-    this.#current = { services: new Map(all.map((service) => [service.id, service])), endedTasks: ended.addresses };
+    this.#current = { services: new Map(all.map((service) => [service.id, service])), endedTasks: ended.listed };
   }
 
   get current(): ServiceList {
@@ -57,8 +57,8 @@ export class ServiceListFeed {
       }
     });
     this.#ended.notice(events);
-    if (changed === undefined && this.#ended.addresses === before.endedTasks) return false;
-    this.#current = { services: changed ?? before.services, endedTasks: this.#ended.addresses };
+    if (changed === undefined && this.#ended.listed === before.endedTasks) return false;
+    this.#current = { services: changed ?? before.services, endedTasks: this.#ended.listed };
     return true;
   }
 }
@@ -68,7 +68,8 @@ export function changeOf({ services, endedTasks }: ServiceList, sent?: ServiceLi
   return create(ServiceListChangeSchema, {
     services: [...services.values()].filter((service) => sent?.services.get(service.id) !== service),
     removedIds: [...(sent?.services.keys() ?? [])].filter((id) => !services.has(id)),
-    endedTasks: [...endedTasks],
+    endedTasks: [...endedTasks.keys()],
+    endedIds: Object.fromEntries(endedTasks),
   });
 }
 
