@@ -1,7 +1,8 @@
 /** Faults that the search has found, or would rarely hit. A seed gets another meaning with each change of the code, and a story does not. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { create } from '@bufbuild/protobuf';
 import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { NodeRole, PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
@@ -203,12 +204,18 @@ export const stories: Record<string, Plan> = {
     },
   },
 
-  // Its connections may hang, which is a limit (ADR 0032). But its tasks are replaced, and their records go.
   'removal-of-a-dead-host-that-is-not-down': {
     hosts: 3,
     managers: 1,
     async story(world, user) {
       const host = lastHost(world);
+      // Clients use the record of a lost task only while nothing replaces it.
+      const pin = (constraints: string[]) =>
+        user.updateService(`update --constraint=${constraints}`, 'web', ({ task }) =>
+          Object.assign(task ?? {}, { placement: create(PlacementSchema, { constraints }) }),
+        );
+      await pin([`node.hostname==${host.name}`]);
+      await sleep(60_000);
       using _removed = host.trouble('left');
       const off = hit(world, 'power cut', host, 30_000);
       await user.ask('node rm --force node3', (control, { sets }) => {
@@ -219,6 +226,7 @@ export const stories: Record<string, Plan> = {
       await sleep(5_000);
       await user.attempt('node3 leaves', () => host.call((node) => node.leave(true)));
       await user.insist(() => user.join(host, 'worker'));
+      await pin([]);
     },
   },
 

@@ -13,6 +13,8 @@ const names = ['steady', 'web', 'site', 'db', 'cache', 'ledger'];
 const [newsMs, sessionMs] = [2_000, 20_000];
 /** A daemon writes a message from the leader to its tables within this time. */
 const tablesMs = 100;
+/** The leader asks a removed host three times, with pauses of a second. */
+const askingMs = 3_000;
 /** Five seconds less than the default. */
 const waitMs = 25_000;
 const unheard = 'the client or the leader had a fault, so the client may not have heard';
@@ -158,25 +160,28 @@ export function endedTasks(world: World): Rule {
   const containers = new Map<string, Container>();
   /** By task and client. */
   const judged = new Set<string>();
-  /** The containers whose node was removed before the leader knew of their end. */
+  /** The containers whose node was removed while their host is off. */
   const orphans = new Set<string>();
 
-  function isKnown(tx: ReadTransaction, { taskId, kernel }: Container): boolean {
+  function isKnown(tx: ReadTransaction, { id, taskId, kernel }: Container): boolean {
     const task = tx.get('task', taskId);
     const node = tx.get('node', task?.nodeId ?? '');
-    if (task === undefined || !kernel.cutShort.has(taskId)) return false;
+    if (!kernel.cutShort.has(taskId)) return false;
+    if (task?.status?.state === TaskState.ORPHANED) orphans.add(id);
+    // An orphan is deleted at once. Only the silence of its host tells that it has ended.
+    if (kernel.machine.isOn && orphans.delete(id)) return false;
+    if (task === undefined) return orphans.has(id);
     const isReplaced = task.desiredState >= TaskState.SHUTDOWN && isDown(node) && !node?.status?.hostAnswers;
     return isReplaced || (task.status?.state ?? 0) > TaskState.RUNNING;
   }
 
-  function excuseOf(client: Host, { id, kernel }: Container, ageMs: number): Finding {
-    if (orphans.has(id)) return 'a user has removed its node before that counted as down, which is a documented limit';
+  function excuseOf(client: Host, { kernel }: Container, ageMs: number): Finding {
     if (!canHear(world, client)) return unheard;
     if (world.leaderSince >= world.now - ageMs) return 'another manager leads, which has not heard the report';
     const view = client.daemon?.view();
     const isNotLost = ({ address, state, meta }: { address: string; state: string; meta?: string }): boolean =>
       view?.outerAddress(address.split(':')[0] ?? '') === kernel.machine.address
-        ? state !== 'dead' && !kernel.machine.isOn
+        ? ['alive', 'suspect'].includes(state) && !kernel.machine.isOn
         : // The host has come back with another address.
           state === 'suspect' && meta === world.hostOf(kernel).nodeId;
     return view?.report()?.peers.some(isNotLost) && "the client's gossip has not lost the host yet";
@@ -187,11 +192,12 @@ export function endedTasks(world: World): Rule {
     committed: (_, { control }) =>
       control.store.view((tx) => {
         const known = [...containers.values()].filter((each) => isKnown(tx, each));
-        for (const { id, taskId } of known)
-          if (news.ageMs(id) < 0 && tx.get('task', taskId)?.status?.state === TaskState.ORPHANED) orphans.add(id);
         news.set(known.map(({ id }) => id));
       }),
-    restored: () => news.set([]),
+    restored() {
+      orphans.clear();
+      news.set([]);
+    },
     tookForDead(kernel, address) {
       const container = containers.get(address);
       if (container === undefined) return;
@@ -212,6 +218,7 @@ export function endedTasks(world: World): Rule {
       for (const [address, container] of containers) {
         const ageMs = news.ageMs(container.id);
         if (ageMs < newsMs || ageMs > sessionMs + 1_000) continue;
+        if (orphans.has(container.id) && (ageMs < newsMs + askingMs || container.kernel.machine.isOn)) continue;
         for (const { id, namespace, kernel } of clientsOf(world)) {
           const excuse = excuseOf(world.hostOf(kernel), container, ageMs);
           if (judged.has(container.id + id) || (excuse && ageMs <= sessionMs)) continue;

@@ -126,7 +126,7 @@ export class Dispatcher {
       throw error;
     }
     this.#clones = new Clones(options);
-    this.#endedTasks = new EndedTasks(store, clock);
+    this.#endedTasks = new EndedTasks({ ...options, changed: () => this.#notice([]), signal: this.#stopping.signal });
     this.#services = new ServiceListFeed(store, this.#endedTasks);
     this.#unwatch = store.watch((events) => this.#notice(events));
     this.#hosts = options.witness && this.#watchHosts(options.witness);

@@ -6,9 +6,9 @@ import { gossipAddress } from '../members/wireguard.ts';
 import { messages } from '../model/sessions.ts';
 import type { HostWitness } from './witness.ts';
 
-const pollMs = 1_000;
+export const pollMs = 1_000;
 /** Looks in a row without an answer after which a host is gone. */
-const silentLooks = 3;
+export const silentLooks = 3;
 
 export interface DownHostsOptions {
   readonly store: Store;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpecSchema, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
@@ -18,8 +19,16 @@ import { EndedTasks } from './ended-tasks.ts';
 import { changeOf, ServiceListFeed } from './service-list.ts';
 
 function scene(cluster: TestCluster, change?: (spec: ServiceSpec) => void) {
-  const ended = new EndedTasks(cluster.store, cluster.clock);
-  const feed = new ServiceListFeed(cluster.store, ended);
+  const host = { answers: true, asked: 0 };
+  const answers = async (): Promise<boolean> => {
+    host.asked++;
+    return host.answers;
+  };
+  const ended = new EndedTasks({
+    ...{ store: cluster.store, clock: cluster.clock, witness: { answers }, signal: new AbortController().signal },
+    changed: () => void feed.notice([]),
+  });
+  const feed: ServiceListFeed = new ServiceListFeed(cluster.store, ended);
   cluster.store.watch((events) => void feed.notice(events));
   const network = cluster.createNetwork('net');
   const { id } = cluster.control.createService(serviceSpec('web', { networks: [network], ...(change && { change }) }));
@@ -41,7 +50,34 @@ function scene(cluster: TestCluster, change?: (spec: ServiceSpec) => void) {
     cluster.run(1_000);
   };
   const place = (): string => `${network} ${task().networks[0]?.addresses[0]?.split('/')[0]}`;
-  return { feed, ended, id, task, fail, setDown, place, listed: () => feed.current.services.get(id) };
+  const removeNode = (): void => {
+    cluster.changeNode('n1', ({ spec, status }) => {
+      Object.assign(spec ?? {}, { desiredRole: NodeRole.WORKER });
+      Object.assign(status ?? {}, { addr: '192.0.2.1' });
+    });
+    cluster.control.removeNode('n1', true);
+  };
+  /** @returns the ended tasks after that time. */
+  const pass = async (seconds: number): Promise<Record<string, string>> => {
+    for (let second = 0; second < seconds; second++) {
+      await setImmediate();
+      cluster.run(1_000, 1_000);
+    }
+    return changeOf(feed.current).endedIds;
+  };
+  return {
+    feed,
+    ended,
+    host,
+    removeNode,
+    pass,
+    id,
+    task,
+    fail,
+    setDown,
+    place,
+    listed: () => feed.current.services.get(id),
+  };
 }
 
 test('the wait goes on between two tasks, unless the label limits it', async () => {
@@ -137,15 +173,34 @@ test('a task that nothing replaces has ended when its silent host has missed the
   assert.equal(listed()?.expectsTask, false);
 });
 
-const unasked = { todo: 'the leader does not ask a removed host whether it lives (ADR 0032)' };
-test('a task has ended when its dead host is removed before it counts as down', unasked, async () => {
+test('a task has ended when its dead host is removed before it counts as down', async () => {
   await using cluster = new TestCluster();
-  const { feed, place } = scene(cluster);
-  const address = place();
-  cluster.changeNode('n1', (node) => Object.assign(node.spec ?? {}, { desiredRole: NodeRole.WORKER }));
-  cluster.control.removeNode('n1', true);
-  cluster.run(1_000);
-  assert.deepEqual(changeOf(feed.current).endedTasks, [address]);
+  const { host, removeNode, pass, place, task } = scene(cluster);
+  const ended = { [place()]: task().id };
+  host.answers = false;
+  removeNode();
+  assert.deepEqual(await pass(3), ended);
+});
+
+test('a removed host that lives keeps its tasks, also through a short silence, and is asked for two minutes', async () => {
+  await using cluster = new TestCluster();
+  const { host, removeNode, pass } = scene(cluster);
+  host.answers = false;
+  removeNode();
+  await pass(1);
+  host.answers = true;
+  assert.deepEqual(await pass(125), {});
+  assert.equal(host.asked, 120);
+});
+
+test('the tasks of a host that is switched off after its removal have ended', async () => {
+  await using cluster = new TestCluster();
+  const { host, removeNode, pass, place, task } = scene(cluster);
+  const ended = { [place()]: task().id };
+  removeNode();
+  assert.deepEqual(await pass(30), {});
+  host.answers = false;
+  assert.deepEqual(await pass(4), ended);
 });
 
 test('an end that a new daemon reports is listed, and an ordinary one is not', async () => {
