@@ -64,6 +64,11 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (cont
     }
   });
 
+  await context.test('an unknown name gets no certificate, and Caddy orders none', async () => {
+    assert.match((await internet.curl('https://unknown.example.com', 'node1')).stderr, /alert internal error/);
+    assert.doesNotMatch(await must('skein service logs skein-https'), /tls\.obtain/);
+  });
+
   await context.test('an application reaches no other one, by name or by address', async () => {
     const addresses = await must(`skein service exec api ip -o -4 address show eth0 | awk -F '[ /]+' '{print $4}'
       skein service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}}{{end}}' api | cut -d / -f 1`);
@@ -100,6 +105,13 @@ test('HTTPS with one label', { skip: caddy.skip, timeout: 600_000 }, async (cont
       );
     };
     await assertServed();
+    for (const path of ['/ADMIN/a', '//admin', '/%61dmin', '/a/../admin', '/admin/$/2/3/4/5/6/7/8/9'])
+      assert.match(
+        await get(`https://shop.example.com${path}`, '--path-as-is', '-H', 'Host: Shop.example.com'),
+        /^admin /,
+        path,
+      );
+    assert.match(await get('https://shop.example.com/admin$', '-H', 'Skein-Key: /admin=shop.example.com'), /^ \/admin/);
     assert.match(await must(write('admin', file.replace('header ', 'haeder ')), 1), /unrecognized directive: haeder/);
     await must(write('admin', file.replace('403', '403\n      }')), 1);
     await assertServed();

@@ -79,7 +79,7 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
     assert.equal(await proxies(), firstProxies);
   });
 
-  await t.test('another application comes, changes and goes, and no new connection fails', async (context) => {
+  await t.test('another application comes, changes and goes, and no connection notices it', async () => {
     const connect = `openssl s_client -quiet -connect ${internet.addressOf('node1')}:443 -servername ${nameOf('web')}`;
     const [go, request] = [internet.at('go'), String.raw`GET / HTTP/1.0\r\nHost: ${nameOf('web')}\r\n\r\n`];
     const early = cluster.start('outside', [
@@ -88,8 +88,10 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
       `{ until [ -e ${go} ]; do sleep 0.1; done; printf '${request}'; } | ${connect}`,
     ]);
     await until('it has connected', () => early.stderrSoFar().includes('verify'));
-    const { results, openSockets } = await visiting(hosts, 'hasty', async () => {
+    const { results, openSockets, reconnections } = await visiting(hosts, 'hasty', async () => {
       await create(longWord, 'app');
+      // Caddy waits a minute for a first request.
+      writeFileSync(go, '');
       for (let path = 0; path < 10; path++)
         await skein(
           `service update -q --label-add skein.https=${nameOf(longWord)}/${path}:8080 --update-monitor 1s ${longWord}`,
@@ -97,13 +99,23 @@ test('HTTPS outlasts leaders, updates and hosts', { skip: caddy.skip, timeout: 1
       await skein(`service rm ${longWord}`);
       await untilCurrent();
     });
-    writeFileSync(go, '');
-    const { stdout } = await early.finished;
-    assert.deepEqual([Object.keys(results), openSockets], [['200'], hosts.length]);
-    const todo = 'A reload of Caddy closes the HTTP/1.1 connections that have not sent their request';
-    await context.test('a connection that was silent since before the change gets its answer', { todo }, () =>
-      assert.match(stdout, / 200 /),
-    );
+    assert.deepEqual([Object.keys(results), openSockets, reconnections], [['200'], hosts.length, 0]);
+    assert.match((await early.finished).stdout, / 200 /, 'the answer on a connection that was silent before');
+  });
+
+  await t.test('a new snippet reloads the proxies, and no busy connection with HTTP/1.1 loses a request', async () => {
+    const { results, openSockets } = await visiting(hosts, 'hasty', async () => {
+      for (let round = 0; round < 3; round++) {
+        writeFileSync(internet.at('snippet'), `header Round ${round}\n`);
+        await skein(`config create round${round} ${internet.at('snippet')}`);
+        await create(longWord, `--config round${round} --label skein.https.snippet=round${round} app`);
+        await skein(`service rm ${longWord}`);
+        await untilCurrent();
+      }
+    });
+    // A client may repeat a stream that was refused (RFC 9113, section 8.7).
+    const failures = Object.keys(results).filter((result) => !result.includes('REFUSED_STREAM'));
+    assert.deepEqual([failures, openSockets], [['200'], hosts.length]);
   });
 
   await t.test('the proxies serve without any daemon', async () => {

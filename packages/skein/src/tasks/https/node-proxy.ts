@@ -17,9 +17,10 @@ import type { MountSpec } from '../../runtime/container/types.ts';
 import type { ProxyReport } from '../../swarm/rpc/index.ts';
 import { type ProxyHost, proxyGraceSeconds } from '../executor/index.ts';
 import type { RunCaddy } from './caddy.ts';
-import { caddyfile, certificateFile, mountPoint, type SnippetFiles } from './caddyfile.ts';
-import { type ProxyFiles, snippetFile } from './files.ts';
+import { caddyfile, certificateFile, closingFile, mountPoint, type SnippetFiles } from './caddyfile.ts';
+import { type ProxyFiles, pointerFile, snippetFile } from './files.ts';
 import type { ReloadGate } from './reload-gate.ts';
+import { treeOf } from './routes.ts';
 
 /** For Caddy to open its admin socket. */
 const startMs = 30_000;
@@ -39,8 +40,10 @@ interface Loaded {
   isServing: boolean;
   /** Empty until this daemon has loaded a configuration. */
   version: string;
-  /** The Caddyfile with all snippets. Certificates are not in it. */
+  /** The Caddyfile with all snippets. Certificates and routes are not in it. */
   wanted: string;
+  /** Its pointer and its tree. */
+  routeFiles: readonly string[];
   accepted: ReadonlySet<string>;
   refusedSnippets: Readonly<Record<string, string>>;
   error: string;
@@ -118,9 +121,8 @@ export class NodeProxy implements ProxyHost, Disposable {
     return this.#queue.run(async () => {
       const [containerId] = [...this.#containers].findLast(([, { version }]) => version !== '') ?? [];
       if (containerId === undefined) throw new SkeinError('Unavailable', 'no proxy runs on this node');
-      const route = { name: 'example.invalid', path: '', serviceId: 'checked', address: '192.0.2.1', port: 80 };
       await this.#options.files.write(snippetFile(snippet), snippet);
-      const text = caddyfile({ routes: [route], thumbprint: '' }, new Map([[route.serviceId, snippetFile(snippet)]]));
+      const text = caddyfile({ routes: [], thumbprint: '' }, new Map([['checked', snippetFile(snippet)]]));
       return excerptOf(await this.#validate(containerId, text), { configs: [snippet] });
     });
   }
@@ -135,6 +137,7 @@ export class NodeProxy implements ProxyHost, Disposable {
       isServing: false,
       version: '',
       wanted: '',
+      routeFiles: [],
       accepted: new Set<string>(),
       refusedSnippets: {},
       error: '',
@@ -184,19 +187,25 @@ export class NodeProxy implements ProxyHost, Disposable {
   /** Loads the configuration without the snippets that Caddy refuses. */
   async #load(containerId: string, loaded: Loaded, config: ProxyConfig): Promise<void> {
     const all = new Map(Object.entries(config.snippets).map(([serviceId, text]) => [serviceId, snippetFile(text)]));
-    const wanted = caddyfile(config, all);
+    const { files } = this.#options;
+    const pointer = pointerFile(caddyfile(config, all));
+    const wanted = caddyfile(config, all, pointer);
+    const routeFiles = [pointer, await files.setRoutes(pointer, treeOf(config.routes))];
+    if (wanted === loaded.wanted) loaded.routeFiles = routeFiles;
+    await files.pruneRoutes([...routeFiles, ...[...this.#containers.values()].flatMap((each) => each.routeFiles)]);
     if (wanted === loaded.wanted) return;
     let refused = new Map<string, string>();
     let error = await this.#reload(containerId, loaded, wanted);
     if (error !== '' && all.size > 0) {
       refused = await this.#refusedSnippets(containerId, config, all, loaded.accepted);
-      if (refused.size > 0) error = await this.#reload(containerId, loaded, caddyfile(config, closing(all, refused)));
+      if (refused.size > 0)
+        error = await this.#reload(containerId, loaded, caddyfile(config, closing(all, refused), pointer));
     }
     const quoted = (text: string): string => excerptOf(text, { configs: Object.values(config.snippets) });
     if (error !== '') throw new Error(`Caddy refuses the configuration: ${quoted(error)}`);
     const accepted = new Set([...all].flatMap(([serviceId, file]) => (refused.has(serviceId) ? [] : file)));
     const refusedSnippets = Object.fromEntries([...refused].map(([serviceId, text]) => [serviceId, quoted(text)]));
-    Object.assign(loaded, { wanted, accepted, refusedSnippets });
+    Object.assign(loaded, { wanted, routeFiles, accepted, refusedSnippets });
   }
 
   /** Adds one snippet after the other. Those that were in use come first, so a conflict is the fault of the new one. */
@@ -225,7 +234,13 @@ export class NodeProxy implements ProxyHost, Disposable {
     const reload = () => run(containerId, 'reload', 'Caddyfile', signal);
     // Caddy ignores a configuration that it has already, as after a restart of the daemon.
     const isNew = await files.write('Caddyfile', text);
-    return await (isServing && isNew ? gate.around(containerId, reload, signal) : reload());
+    try {
+      if (!isServing || !isNew) return await reload();
+      await files.write(closingFile, '');
+      return await gate.around(containerId, reload, signal);
+    } finally {
+      await files.remove(closingFile);
+    }
   }
 
   async #validate(containerId: string, text: string): Promise<string> {
