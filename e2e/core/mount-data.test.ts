@@ -157,6 +157,14 @@ test('mounts find their data', { timeout: 400_000, concurrency: true }, async (c
       await sh('docker stack deploy --detach --resolve-image never -c shop.yml shop');
       await inTask('shop_web', 'touch /data/photo');
       assert.equal(await inTask('shop_worker', 'ls /data'), 'photo');
+      // Neither a quick renaming with another program nor an update of the old service adds a writer.
+      writeFileSync(join(directory.path, 'shop.yml'), text.replace('web', 'site').replace('infinity', '9d'));
+      await sh('docker stack deploy --detach --resolve-image never -c shop.yml shop');
+      await sh('docker service scale -d shop_web=1');
+      const tasks = () => sh('docker service ps --no-trunc shop_site');
+      await eventually('the new name waits', async () => /belongs to shop_web/.exec(await tasks()) ?? undefined);
+      await sh('docker service rm shop_web');
+      assert.equal(await inTask('shop_site', 'ls /data'), 'photo');
     }),
   ]);
 });

@@ -25,6 +25,7 @@ import { apiVersion, createRouter, type Router } from './router.ts';
 import { allRoutes } from './routes/index.ts';
 import { ApiRequest, Handover, type ParserError } from './sessions.ts';
 import { claimSocket, listen, shareSocket } from './socket.ts';
+import { StackDeployments } from './stack-deployments.ts';
 import { rawStream, write } from './streams.ts';
 import type { Call, Engine, EngineOptions, EngineServer, Reply, Route, StreamFailure, TcpListener } from './types.ts';
 import { readUrl } from './url.ts';
@@ -146,6 +147,7 @@ class Dispatcher {
   readonly #underWay = new Set<AbortController>();
   /** Connections that have left HTTP, which the server no longer tracks. Bounded by maxConnections. */
   readonly #upgraded = new Set<Socket>();
+  readonly #deployments = new StackDeployments();
   readonly #handovers = new WeakMap<Duplex, Handover>();
 
   constructor(engine: Omit<EngineOptions, 'socketPath' | 'tcp'>) {
@@ -269,11 +271,10 @@ class Dispatcher {
       if (route.method === 'POST' && formPath.test(target.path))
         for (const [name, value] of await body.form()) query.set(name, value);
       const client = this.clients.get(socket) ?? withCertificate(ofListener, socket);
+      const asked = { ...target, method: route.method, query, headers: request.headers };
       const call: Call = {
-        ...target,
-        method: route.method,
-        query,
-        headers: request.headers,
+        ...asked,
+        headers: isForwarded ? request.headers : this.#deployments.follow(asked, socket),
         signal,
         isForwarded,
         role: isForwarded ? forwardedRole(request.headers) : client.role,

@@ -26,6 +26,7 @@ import { flagParameter, pathParameter, versionParameter } from '../parameters.ts
 import { empty, get, json, post, remove } from '../reply.ts';
 import { rescueWarnings } from '../rescue-warnings.ts';
 import { checkSite } from '../site-check.ts';
+import { deploymentOf } from '../stack-deployments.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { forDockersWait } from '../views/dockers-wait.ts';
 import { networkViews } from '../views/network.ts';
@@ -54,13 +55,14 @@ export function serviceRoutes(engine: Engine): Route[] {
       ensureName(control, spec);
       const ofLimits = control.store.view((tx) => applyLimits(tx, call.role, spec, undefined));
       const ofLogin = assignLogin(call, spec);
-      const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
+      const deploymentId = deploymentOf(call, spec);
+      const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal, { deploymentId });
       const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
       const ofSite = await checkSite(engine, spec, undefined, call.signal);
       const ofImage = await engine.imagePins.pin(spec);
       const ofLabels = serviceWarningLines(serviceSpec.encode(spec));
       const warnings = [...ofLabels, ...ofLimits, ...ofLogin, ...ofVolumes, ...ofNames, ...ofSite, ...ofImage];
-      const created = await stored(control, call, spec, () => control.createService(spec));
+      const created = await stored(control, call, spec, () => control.createService(spec, deploymentId));
       return json({ ID: created.id, ...written(call, created, warnings) }, 201);
     }),
     get('/services/:id', (call) => {
@@ -151,14 +153,15 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
   // The previous spec may be older than the limits.
   const next = rollback === 'previous' ? clone(ServiceSpecSchema, current.previousSpec ?? spec) : spec;
   const ofLimits = control.store.view((tx) => applyLimits(tx, call.role, next, current.spec));
+  const deploymentId = deploymentOf(call, spec);
   const ofSpec =
     rollback === 'previous'
-      ? await control.volumes.warnings(next, current.spec, call.signal, true)
+      ? await control.volumes.warnings(next, current.spec, call.signal, { isRollback: true })
       : [
           ...serviceWarningLines(serviceSpec.encode(spec)),
           ...assignLogin(call, spec, earlier),
           ...(await completeImage(engine, call, spec, current)),
-          ...(await control.volumes.warnings(spec, current.spec, call.signal)),
+          ...(await control.volumes.warnings(spec, current.spec, call.signal, { deploymentId })),
           ...control.store.view((tx) => sharedNameWarnings(tx, spec, current.spec)),
           ...(await checkSite(engine, spec, current.spec, call.signal)),
           ...(await engine.imagePins.pin(spec, current)),
@@ -166,7 +169,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
   rememberLogins(spec, current.spec);
   const ofData = await rescueWarnings(engine, current, next, call.signal);
   const labels = next.annotations?.labels;
-  const write = () => control.updateService(current.id, version, spec, { rollback, labels });
+  const write = () => control.updateService(current.id, version, spec, { rollback, labels, deploymentId });
   return json(written(call, await stored(control, call, next, write), [...ofLimits, ...ofSpec, ...ofData]));
 }
 

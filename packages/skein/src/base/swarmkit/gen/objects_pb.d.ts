@@ -310,6 +310,13 @@ export declare type Service = Message<"docker.swarmkit.v1.Service"> & {
   specHistory?: SpecHistory | undefined;
 
   /**
+   * Skein's own: a random ID of the last `docker stack deploy` that has written the service. Empty if none is known.
+   *
+   * @generated from field: string deployment_id = 1090;
+   */
+  deploymentId: string;
+
+  /**
    * Skein's own. Set for a job with a valid label skein.schedule.
    *
    * @generated from field: docker.swarmkit.v1.ScheduleStatus schedule_status = 1100;

@@ -44,9 +44,14 @@ export function serviceControl({ store, localRoutes, quarantine, now = Date.now 
       return result;
     });
   return {
-    createService: (spec) =>
+    createService: (spec, deploymentId = '') =>
       write((tx) => {
-        const service = create(ServiceSchema, { id: newObjectId(), spec: accept(tx, spec), specVersion: {} });
+        const service = create(ServiceSchema, {
+          id: newObjectId(),
+          spec: accept(tx, spec),
+          specVersion: {},
+          deploymentId,
+        });
         if (isJob(service)) planJob(tx, service, now());
         checkHttps(tx, service, undefined, now());
         checkAgainstOthers(tx, service);
@@ -54,10 +59,11 @@ export function serviceControl({ store, localRoutes, quarantine, now = Date.now 
         return service;
       }),
     findService: (reference) => store.view((tx) => find(tx, 'service', reference)),
-    updateService: (id, version, spec, { rollback, labels }) =>
+    updateService: (id, version, spec, { rollback, labels, deploymentId }) =>
       write((tx) => {
         const service = clone(ServiceSchema, get(tx, 'service', id));
         startFrom(service, version);
+        if (deploymentId) service.deploymentId = deploymentId;
         if (rollback === 'previous') rollBack(service, now(), labels);
         else replaceSpec(tx, service, accept(tx, spec, service.spec), version, now());
         if (isJob(service))

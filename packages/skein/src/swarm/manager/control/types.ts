@@ -108,14 +108,19 @@ export interface Control {
   /** @throws RpcError FailedPrecondition `network X is in use by service Y` / `… by task Z`. */
   removeNetwork(id: string): void;
 
-  createService(spec: ServiceSpec): Service;
+  /** @param deploymentId is the same for the services that one `docker stack deploy` writes. */
+  createService(spec: ServiceSpec, deploymentId?: string): Service;
   findService(reference: string): Service;
   /** @param options.labels replace those of the spec that a rollback returns to. */
   updateService(
     id: string,
     version: bigint,
     spec: ServiceSpec,
-    options: { rollback: 'none' | 'previous'; labels?: Readonly<Record<string, string>> | undefined },
+    options: {
+      rollback: 'none' | 'previous';
+      labels?: Readonly<Record<string, string>> | undefined;
+      deploymentId?: string | undefined;
+    },
   ): Service;
   removeService(id: string): void;
   /** Spreads the tasks without data of these services, or of all. */
@@ -183,7 +188,7 @@ export interface VolumeRequests {
     spec: ServiceSpec,
     before: ServiceSpec | undefined,
     signal: AbortSignal,
-    isRollback?: boolean,
+    options?: { isRollback?: boolean; deploymentId?: string | undefined },
   ): Promise<string[]>;
 }
 

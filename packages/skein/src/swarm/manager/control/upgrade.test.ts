@@ -126,6 +126,22 @@ test("a renamed service that waits does not leave for another node's empty volum
   }
 });
 
+test('a service with another image that an earlier release has kept waiting is not let in', async () => {
+  await using cluster = new WritingCluster(forms['a named volume'], ['n1', 'n2']);
+  makeOld(cluster, { waitsForVolumes: true, defaultsRelease: '0.5.0' });
+  cluster.deploy({ db: 1 }, { records: false, isSeen: false });
+  cluster.settle();
+  cluster.deploy({ vectors: 1 }, { records: false, change: (spec) => setImage(spec, 'pgvector') });
+  cluster.settle();
+  cluster.store.update((tx) =>
+    tx.update('service', { ...cluster.service(cluster.id('shop_vectors')), deploymentId: '' }),
+  );
+  upgrade(cluster);
+  const { running, waiting } = cluster.settle();
+  assert.deepEqual(running, ['shop_db.1']);
+  assert.match(waiting, /--prune/);
+});
+
 test('a stack with a record stays as it is, and the services of 0.2.0 get the label of --compose', async () => {
   await using cluster = new WritingCluster(forms['a named volume']);
   cluster.deploy({ db: 1 }, { compose: true });

@@ -13,10 +13,11 @@ import { UpdateStatus_UpdateState as UpdateState, UpdateStatusSchema } from '../
 import { volumePolicyOf, volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction, Store, WriteTransaction } from '../../store/index.ts';
 import { followsVolumesDefault, mountsOf, serviceName } from '../data/data.ts';
-import { holdersOf, rivalsOf } from '../data/writers/rivals.ts';
+import { overlaps, placesOf } from '../data/writers/places.ts';
+import { type Holder, holdersOf, isGuarded } from '../data/writers/rivals.ts';
 import { rebalancing } from '../goals/rebalance/index.ts';
 import { lastChange } from '../members/data-path/index.ts';
-import { isServing, isUpdating } from '../model/tasks.ts';
+import { isServing, isUpdating, isWanted } from '../model/tasks.ts';
 import { enqueue } from '../replacement/queue.ts';
 
 /** The value of `Cluster.defaultsRelease` once this is done. */
@@ -96,19 +97,26 @@ function hasChosenFollow(tx: ReadTransaction, cluster: Cluster, hostBeganWithWai
 function upgradeStack(tx: WriteTransaction, services: readonly Service[]): void {
   const writers = services.filter(({ spec }) => writes(spec));
   const holders = holdersOf(tx, writers);
-  // Only the rule for stacks without a record knows that such a service has to get the old one's data.
-  const isRenamed = (service: Service): boolean =>
-    !holders.some((holder) => holder.service === service) &&
-    rivalsOf(tx, { service, slot: 1n, spec: service.spec?.task }, holders).some(
-      ({ objection, isEnforced }) => objection === 'renamed' && isEnforced,
+  const isInTheWay = (service: Service, holder: Holder): boolean =>
+    isGuarded(tx, service, { reach: 'node' }) &&
+    placesOf(tx, { service, slot: 1n, spec: service.spec?.task }).some((own) =>
+      placesOf(tx, holder).some((held) => overlaps(own, held)),
     );
-  const getsRecord = !services.some(({ spec }) => declarationIn(labelsOf(spec))) && !writers.some(isRenamed);
+  // A service that waits for another's data may be that one's new name. Only a stack without a record gives it that data.
+  const renamed = writers.filter(
+    (service) =>
+      tx.tasksByService(service.id).some(isWanted) &&
+      !holders.some((holder) => holder.service === service) &&
+      holders.some((holder) => isInTheWay(service, holder)),
+  );
+  const getsRecord = !services.some(({ spec }) => declarationIn(labelsOf(spec))) && renamed.length === 0;
   // A replica that waits for another writer must not be let in.
   const slots = Map.groupBy(holders, ({ service }) => serviceName(service));
   for (const stored of services) {
     const service = clone(ServiceSchema, stored);
     const replicas = new Set(slots.get(serviceName(service))?.map(({ slot }) => slot)).size || 1;
-    let isChanged = false;
+    let isChanged = renamed.includes(stored);
+    if (isChanged) service.deploymentId ||= service.id;
     for (const spec of [service.spec, service.previousSpec]) {
       const labels = labelsOf(spec);
       const before = Object.keys(labels).length;

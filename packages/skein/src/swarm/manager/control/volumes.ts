@@ -300,7 +300,7 @@ export class VolumeControl implements VolumeRequests {
     spec: ServiceSpec,
     before: ServiceSpec | undefined,
     signal: AbortSignal,
-    isRollback = false,
+    { isRollback = false, deploymentId }: { isRollback?: boolean; deploymentId?: string | undefined } = {},
   ): Promise<string[]> {
     const mounts = [spec, before].flatMap((each) => mountsOf(each?.task));
     if (mounts.length === 0) return [];
@@ -311,12 +311,12 @@ export class VolumeControl implements VolumeRequests {
     const ifValid = <T>(question: (tx: ReadTransaction) => T) =>
       ignoring(['InvalidArgument'], () => this.#store.view(question));
     const [service, earlier] = this.#store.view(
-      (tx) => [serviceOf(tx, spec), before && serviceOf(tx, before)] as const,
+      (tx) => [serviceOf(tx, spec, deploymentId), before && serviceOf(tx, before)] as const,
     );
     const isOpen = ifValid((tx) => openSlots(tx, spec).length > 0) === true;
     const mayBeTied = ifValid((tx) => mayGainTie(tx, service, earlier)) === true;
     const displaces = this.#store.view((tx) => displacedBy(tx, spec).length > 0);
-    const addsWriter = ifValid((tx) => addedWriters(tx, spec, this.#now()).length > 0) === true;
+    const addsWriter = ifValid((tx) => addedWriters(tx, service).length > 0) === true;
     const isDoubted = !isRollback && ifValid((tx) => mayConflict(tx, spec)) === true;
     const paths = mounts.map(({ source }) => source).filter(isPath);
     const { inventories } = await this.#ask(signal, {
@@ -331,7 +331,7 @@ export class VolumeControl implements VolumeRequests {
     ]);
     return this.#store.view((tx) => {
       const order = orderWarning(tx, spec);
-      const ofWriter = ignoring(['InvalidArgument'], () => writerWarning(tx, spec, inventories, this.#now()));
+      const ofWriter = ignoring(['InvalidArgument'], () => writerWarning(tx, service, inventories, this.#now()));
       const lines = [
         ...(ofWriter ? [ofWriter] : []),
         ...displacementWarning(tx, spec, inventories),

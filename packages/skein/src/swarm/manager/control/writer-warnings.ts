@@ -1,8 +1,5 @@
-/** Tells the user of writers that no file or label allows: in the command that adds one, and in the doctor. */
-import { create } from '@bufbuild/protobuf';
-import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { rivalWriterIn } from '../../../base/containers/task-waits.ts';
-import { MetaSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
@@ -45,12 +42,9 @@ export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined)
   return `WARNING: with start-first, two tasks of ${serviceName(service)} write to ${describeVolume(common.volume)} at once: for a database, use stop-first`;
 }
 
-/** @returns the slots that the spec gives data which they do not write yet, if another slot may be in their way. */
-export function addedWriters(tx: ReadTransaction, spec: ServiceSpec, now: number): SlotSpec[] {
-  const [service, updatedAt] = [serviceOf(tx, spec), timestampFromMs(now)];
-  const createdAt = tx.get('service', service.id)?.meta?.createdAt ?? updatedAt;
-  const slots = slotsOf({ ...service, meta: create(MetaSchema, { createdAt, updatedAt }) });
-  const added = slots.filter((slot) => placesOf(tx, slot).some((place) => !holds(tx, slot, place)));
+/** @returns the slots to which the planned service gives data which they do not write yet, if another slot may be in their way. */
+export function addedWriters(tx: ReadTransaction, service: Service): SlotSpec[] {
+  const added = slotsOf(service).filter((slot) => placesOf(tx, slot).some((place) => !holds(tx, slot, place)));
   const others = [...holdersOf(tx), ...added.slice(0, 2).map((slot) => ({ ...slot, nodeId: '' }))];
   return added.some((slot) => rivalsOf(tx, slot, others).length > 0) ? added : [];
 }
@@ -58,17 +52,17 @@ export function addedWriters(tx: ReadTransaction, spec: ServiceSpec, now: number
 /** @returns a warning for the first slot that will wait for another writer, or write beside it. */
 export function writerWarning(
   tx: ReadTransaction,
-  spec: ServiceSpec,
+  service: Service,
   inventories: Inventories,
   now: number,
 ): string | undefined {
-  const simulation = new Simulation(tx, now, { services: [serviceOf(tx, spec)] });
+  const simulation = new Simulation(tx, now, { services: [service] });
   const ask = (nodeId: string) => {
     const inventory = inventories.get(nodeId);
     return inventory ? { inventory } : { error: 'it does not answer' };
   };
   const holders = holdersOf(tx);
-  for (const slot of addedWriters(tx, spec, now)) {
+  for (const slot of addedWriters(tx, service)) {
     const name = slotName(writerOf(slot));
     const rivals = rivalsOf(tx, slot, holders).filter(({ place, nodeId }) => !holds(tx, slot, place, nodeId));
     const barred = barredBy(tx, slot, rivals);

@@ -280,8 +280,10 @@ test('a copy has one writer, unless services ask to share it', async () => {
   );
   swarm.control.removeService(swarm.id('copy'));
   // Docker's client writes each service of its file.
-  swarm.update(swarm.id(), () => {});
-  swarm.control.createService(withVolumes('php', ['data'], { change: label('com.docker.stack.namespace', 'shop') }));
+  const { id, meta, spec = assert.fail() } = swarm.service(swarm.id());
+  swarm.control.updateService(id, meta?.version?.index ?? 0n, spec, { rollback: 'none', deploymentId: 'second' });
+  const php = withVolumes('php', ['data'], { change: label('com.docker.stack.namespace', 'shop') });
+  swarm.control.createService(php, 'second');
   swarm.clock.advance(0);
   await swarm.pass(1);
   assert.match(swarm.ps('php'), /^n1 /);

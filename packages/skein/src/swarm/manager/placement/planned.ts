@@ -9,10 +9,12 @@ import type { SlotSpec } from '../data/data.ts';
 /** More slots of one service have nothing new to say. */
 const checkedSlots = 100n;
 
-export function serviceOf(tx: ReadTransaction, spec: ServiceSpec): Service {
+export function serviceOf(tx: ReadTransaction, spec: ServiceSpec, deploymentId?: string): Service {
   const { name = '', labels = {} } = spec.annotations ?? {};
   const endpoint = separatePorts(readScopes(labels, allPorts(spec.endpoint)).ports);
-  return create(ServiceSchema, { id: tx.findByName('service', name)?.id ?? `new-${name}`, spec, endpoint });
+  const stored = tx.findByName('service', name);
+  const id = stored?.id ?? `new-${name}`;
+  return create(ServiceSchema, { id, spec, endpoint, deploymentId: deploymentId ?? stored?.deploymentId ?? '' });
 }
 
 export function slotsOf(service: Service, spec = service.spec?.task): SlotSpec[] {

@@ -1,10 +1,11 @@
 /** For tests: stacks whose services write to the same data, in each of its forms. */
 import assert from 'node:assert/strict';
-import { create } from '@bufbuild/protobuf';
+import { clone, create } from '@bufbuild/protobuf';
+import { newObjectId } from '../../../base/index.ts';
 import { declare, skeinLabels } from '../../../base/labels/index.ts';
 import { scopePlugin } from '../../../base/swarmkit/features.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import { type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   PluginDescriptionSchema,
   TaskState,
@@ -17,6 +18,7 @@ import { orderWarning, undeclaredWriters, writerWarning } from '../control/write
 import { claimsIn, Kind } from '../data/claims.ts';
 import { serviceName } from '../data/data.ts';
 import { isAlive, isWanted, stateOf } from '../model/tasks.ts';
+import { serviceOf } from '../placement/planned.ts';
 import { TestCluster } from './cluster.ts';
 import { type Change, type Options, withVolumes } from './volume-specs.ts';
 
@@ -57,6 +59,10 @@ export interface Deployment {
   readonly compose?: boolean;
   /** False for Docker's client. */
   readonly records?: boolean;
+  /** False for a program that writes the services by itself, or for an earlier release. */
+  readonly isSeen?: boolean;
+  /** The pause after each service. */
+  readonly pauseMs?: number;
   readonly prune?: boolean;
   /** The file's own value of `skein.volumes`. */
   readonly policy?: string;
@@ -117,12 +123,22 @@ export class WritingCluster extends TestCluster {
   /** Writes the specs that `stack deploy` would. @returns its warnings. */
   deploy(
     file: File,
-    { stack = 'shop', compose = false, records = true, prune, policy, change }: Deployment = {},
+    {
+      stack = 'shop',
+      compose = false,
+      records = true,
+      isSeen = true,
+      pauseMs = 0,
+      prune,
+      policy,
+      change,
+    }: Deployment = {},
   ): string {
     const deployed = this.services.filter((service) => labelsOf(service)[stackLabel] === stack);
     const services = Object.keys(file).map((key) => `${stack}_${key}`);
     for (const service of prune ? deployed : [])
       if (!services.includes(serviceName(service))) this.control.removeService(service.id);
+    const deploymentId = isSeen && !records ? newObjectId() : undefined;
     const warnings = Object.entries(file).map(([key, replicas]) => {
       const name = `${stack}_${key}`;
       const former = deployed.find((service) => serviceName(service) === name);
@@ -135,25 +151,29 @@ export class WritingCluster extends TestCluster {
           [skeinLabels.writers.key]: declare(wanted, former && labelsOf(former), deployed.map(labelsOf)),
         }),
       });
-      return former ? this.change(name, (stored) => Object.assign(stored, spec)) : this.create(spec);
+      const warning = former
+        ? this.change(name, (stored) => Object.assign(stored, spec), deploymentId)
+        : this.create(spec, deploymentId);
+      if (pauseMs > 0) this.run(pauseMs, 1_000);
+      return warning;
     });
     return warnings.filter(Boolean).join('\n');
   }
 
   /** @returns the command's warnings. */
-  create(spec: ServiceSpec): string {
-    const warnings = this.#warnings(spec);
-    this.control.createService(spec);
+  create(spec: ServiceSpec, deploymentId?: string): string {
+    const warnings = this.#warnings(spec, deploymentId);
+    this.control.createService(spec, deploymentId);
     return warnings;
   }
 
   /** @returns the command's warnings. */
-  change(name: string, change: Change): string {
-    let warnings = '';
-    this.update(this.id(name), (spec) => {
-      change(spec);
-      warnings = this.#warnings(spec);
-    });
+  change(name: string, change: Change, deploymentId?: string): string {
+    const { id, meta, spec: stored } = this.service(this.id(name));
+    const spec = clone(ServiceSpecSchema, stored ?? assert.fail());
+    change(spec);
+    const warnings = this.#warnings(spec, deploymentId);
+    this.control.updateService(id, meta?.version?.index ?? 0n, spec, { rollback: 'none', deploymentId });
     return warnings;
   }
 
@@ -166,7 +186,7 @@ export class WritingCluster extends TestCluster {
     this.control.updateService(id, meta?.version?.index ?? 0n, spec ?? assert.fail(), { rollback: 'previous' });
   }
 
-  #warnings(spec: ServiceSpec): string {
+  #warnings(spec: ServiceSpec, deploymentId: string | undefined): string {
     return this.store.view((tx) => {
       const inventoryOf = (nodeId: string): Inventory => ({
         volumes: claimsIn(tx)
@@ -178,7 +198,10 @@ export class WritingCluster extends TestCluster {
         hasRsync: true,
       });
       const inventories = new Map(tx.list('node').map(({ id }) => [id, inventoryOf(id)]));
-      return [writerWarning(tx, spec, inventories, this.clock.date()), orderWarning(tx, spec)]
+      return [
+        writerWarning(tx, serviceOf(tx, spec, deploymentId), inventories, this.clock.date()),
+        orderWarning(tx, spec),
+      ]
         .filter(Boolean)
         .join('\n');
     });

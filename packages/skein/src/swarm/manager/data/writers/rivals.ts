@@ -1,5 +1,3 @@
-/** Applies the rule of one writer to the swarm's services and tasks. */
-import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { secondWriter } from '../../../../base/containers/task-waits.ts';
 import { declarationIn, skeinLabels } from '../../../../base/labels/index.ts';
 import type { Service, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
@@ -60,8 +58,7 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
     service: serviceName(service),
     stack: labels[stackLabel] ?? '',
     ...programOf(service),
-    createdMs: createdMs(service),
-    writtenMs: service.meta?.updatedAt ? timestampMs(service.meta.updatedAt) : 0,
+    deploymentId: service.deploymentId,
     wish: isShareImplied ? undefined : value,
     isShareImplied,
     declaration,

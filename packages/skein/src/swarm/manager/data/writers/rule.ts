@@ -11,9 +11,8 @@ export interface Writer {
   /** The image's repository and the command. */
   readonly program: string;
   readonly environment: string;
-  /** When the service was created, and when a command last wrote it. In milliseconds. */
-  readonly createdMs: number;
-  readonly writtenMs: number;
+  /** Of the last `docker stack deploy` that has written the service. '' if none is known. */
+  readonly deploymentId: string;
   /** The user's own value of `skein.volumes`. The one that a deployment adds does not count. */
   readonly wish: 'share' | 'follow' | 'wait' | undefined;
   /** A deployment has set `share`, or may have. */
@@ -32,12 +31,9 @@ export interface Writer {
  * - `leftover`: the file no longer has the arriving one
  * - `undeclared`: no file has both
  * - `twin`: a stack without a record runs one program under two names. That may be meant, so it only gets a warning
- * - `renamed`: in such a stack, the deployment that has created the arriving service has left the present one out
+ * - `renamed`: in such a stack, the last deployment has left one of the two services out
  */
 export type Objection = 'alone' | 'raised' | 'surplus' | 'successor' | 'leftover' | 'undeclared' | 'twin' | 'renamed';
-
-/** The services of one deployment are written within this time of each other. Two with one program are rare, and suspect sooner. */
-const deploymentMs = { sameProgram: 3_000, any: 60_000 } as const;
 
 export const asksToShare = ({ wish }: Writer): boolean => wish === 'share';
 
@@ -62,14 +58,16 @@ const verdictOn = decision<Pair, Objection | 'allowed'>(
     'a label asks for one writer': ({ arriving, present }) => [arriving.wish, present.wish].includes('wait') && 'alone',
     'both are replicas of a service in a file': ({ isOneService, file, arriving, present }) =>
       isOneService && file && (arriving.isSurplus || present.isSurplus ? 'surplus' : 'allowed'),
-    // Docker's client writes every service of its file, also an unchanged one.
-    'a later deployment has left the present service out': ({ isOneStack, file, arriving, present }) =>
+    // Docker's client writes every service of its file, also an unchanged one, and removes its record.
+    'no deployment has written both services': ({ isOneStack, file, arriving, present }) =>
       isOneStack &&
-      !file &&
-      arriving.createdMs - present.writtenMs >
-        deploymentMs[arriving.program === present.program ? 'sameProgram' : 'any'] &&
+      (file
+        ? !arriving.declaration && !file.services.includes(arriving.service)
+        : arriving.deploymentId !== present.deploymentId) &&
       'renamed',
-    // Without a record, the services of a stack count as those of one file.
+    // Only their programs can tell a renaming from the parts of one application.
+    'no deployment has written either, and they run one program': ({ isOneStack, file, arriving, present }) =>
+      isOneStack && !file && arriving.deploymentId === '' && arriving.program === present.program && 'renamed',
     'their stack has no record': ({ isOneStack, file, arriving, present }) =>
       isOneStack &&
       !file &&
@@ -88,17 +86,10 @@ const verdictOn = decision<Pair, Objection | 'allowed'>(
 export function objectionTo(arriving: Writer, present: Writer): Objection | undefined {
   const isOneService = arriving.service === present.service;
   const isOneStack = !isOneService && arriving.stack !== '' && arriving.stack === present.stack;
-  const file =
-    isOutdated(arriving, present) || isOutdated(present, arriving)
-      ? undefined
-      : newerOf(arriving.declaration, present.declaration);
+  const file = newerOf(arriving.declaration, present.declaration);
   const verdict = verdictOn({ arriving, present, isOneService, isOneStack, file });
   return verdict === 'allowed' ? undefined : verdict;
 }
-
-/** Docker's client writes no record. If it has added a service to a stack, the stack's file is unknown again. */
-const isOutdated = (recorded: Writer, other: Writer): boolean =>
-  other.declaration === undefined && other.createdMs > recorded.writtenMs;
 
 const newerOf = (a: Declaration | undefined, b: Declaration | undefined): Declaration | undefined =>
   a && b && b.revision > a.revision ? b : (a ?? b);

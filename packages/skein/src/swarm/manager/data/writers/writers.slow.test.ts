@@ -95,10 +95,10 @@ async function play(form: Form, way: (typeof ways)[keyof typeof ways], seed: num
     'second stack': () => [oracle.changed('copy_db', 1), cluster.deploy({ db: 1 }, { ...way, stack: 'copy', change })],
     'service create': () => names().includes('solo') || cluster.create(cluster.specOf('solo')),
     'new leader': () => cluster.restartLoops(),
-    // Without the record, Skein knows neither a file's replicas nor its former services.
+    rename: () => deploy({ [pick(['db', 'postgres', 'tool']) ?? '']: 1 }, below(3) === 0),
+    // Without the record, Skein does not know a file's replicas.
     ...(way.records && {
       'edit the file': () => deploy({ ...file, [pick(['db', 'tool']) ?? '']: 1 + below(2) }, false),
-      rename: () => deploy({ [pick(['db', 'postgres', 'tool']) ?? '']: 1 }, below(3) === 0),
     }),
   };
   // Services without a record are not guarded against each other in a swarm that follows, or on a server.

@@ -204,14 +204,34 @@ test("Docker's client can add a second service with the same program, or with an
   assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 3]);
 });
 
-test("a service with another image waits, too, if a later deployment of Docker's client has left the writer out", async () => {
+test("the services of one file write together, however slowly Docker's client creates them", async () => {
+  await using cluster = new WritingCluster(forms['a bind mount']);
+  const change = (spec: ServiceSpec) => void containerOf(spec.task).env.push(`ROLE=${spec.annotations?.name}`);
+  assert.equal(cluster.deploy({ app: 1, worker: 1 }, { records: false, pauseMs: 90_000, change }), '');
+  assert.deepEqual([cluster.settle(), cluster.findings()], [runs('shop_app.1', 'shop_worker.1'), []]);
+});
+
+test("a service with another image waits, too, however soon Docker's client has left the writer out", async () => {
   await using cluster = new WritingCluster(forms['a named volume']);
-  cluster.deploy({ db: 1 }, { records: false });
-  cluster.run(120_000, 1_000);
-  cluster.deploy({ vectors: 1 }, { records: false, change: (spec) => setImage(spec, 'pgvector') });
+  const change = (spec: ServiceSpec) => spec.annotations?.name === 'shop_vectors' && setImage(spec, 'pgvector');
+  cluster.deploy({ db: 1 }, { records: false, pauseMs: 1_000 });
+  cluster.deploy({ vectors: 1 }, { records: false, change });
   assert.match(cluster.settle().waiting, /belongs to shop_db.1.* If the file has both, .* deploy it again/);
-  cluster.deploy({ db: 1 }, { records: false });
-  assert.deepEqual([cluster.settle().waiting, cluster.running().length], ['', 2]);
+  update(cluster, 'shop_db');
+  assert.deepEqual(cluster.settle().running, ['shop_db.1']);
+  for (const replicas of [0, 1]) {
+    cluster.scale('shop_db', replicas);
+    assert.deepEqual(cluster.settle().running, ['shop_vectors.1']);
+  }
+  cluster.deploy({ db: 1, vectors: 1 }, { records: false, change });
+  assert.deepEqual(cluster.settle(), runs('shop_db.1', 'shop_vectors.1'));
+});
+
+test('without a deployment, the services of a stack write together unless they run one program', async () => {
+  await using cluster = new WritingCluster(forms['a named volume']);
+  const change = (spec: ServiceSpec) => spec.annotations?.name === 'shop_tool' && setImage(spec, 'tool');
+  cluster.deploy({ db: 1, tool: 1, postgres: 1 }, { records: false, isSeen: false, pauseMs: 1_000, change });
+  assert.deepEqual(cluster.settle().running, ['shop_db.1', 'shop_tool.1']);
 });
 
 test("in a swarm that follows, a service that Docker's client has renamed only gets a warning", async () => {
