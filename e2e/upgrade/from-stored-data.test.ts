@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
-import { Cluster, skeinBinary } from '../support/cluster.ts';
+import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
 import { type Release, releases } from '../support/releases.ts';
 import * as checks from './stored/checks.ts';
 import { assertSameObjects, ofHost, ofSwarm } from './stored/compare.ts';
@@ -43,12 +43,19 @@ async function startOnDataRoot(host: Host): Promise<void> {
   await host.cluster.lab.startDaemon(hostName);
 }
 
+/** The checks have to see what the conversion has made of the data. */
+const untilConverted = ({ cluster }: Host) =>
+  eventually('the store converts itself', () =>
+    readFileSync(cluster.lab.host(hostName).paths.log, 'utf8').includes('the store has its new format'),
+  );
+
 for (const release of releases) {
   test(`the data root of ${release} opens after a reboot`, { concurrency: true }, async (context) => {
     await using stack = new AsyncDisposableStack();
     const { host, answers } = await prepare(stack, release);
     await startOnDataRoot(host);
     await host.running('echo');
+    await untilConverted(host);
 
     await context.test('all objects are the same', async () => {
       for (const table of [ofSwarm, ofHost]) await assertSameObjects(host, answers, table);
@@ -88,6 +95,7 @@ for (const release of releases) {
     await lab.startDaemon(hostName);
     if (answers.unlockKey) await host.shell(`echo ${answers.unlockKey} | docker swarm unlock`);
     await host.shell(`docker swarm init --force-new-cluster --advertise-addr ${hostAddress}`);
+    await untilConverted(host);
 
     await context.test('all objects are the same', () => assertSameObjects(host, answers, ofSwarm));
     await context.test('a task starts with its secret and its config', () => checks.assertFiles(host, answers, 'echo'));
