@@ -1,7 +1,6 @@
 /** Three managers of 0.5.0 and of this version share a store, until the last one is upgraded and the store converts itself. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Timeline } from '../../packages/skein/src/base/engine-api/index.ts';
 import { callApi } from '../support/api.ts';
@@ -32,7 +31,7 @@ test('either release leads until the store converts itself, and 0.5.0 then stays
     await eventually(`${host} is back`, () => run('docker node ls', host).then(leader), patienceMs, 500);
   };
   const isConverted = (): boolean =>
-    managers.some((host) => readFileSync(join(paths(host).run, 'skeind.log'), 'utf8').includes('has its new format'));
+    managers.some((host) => readFileSync(paths(host).log, 'utf8').includes('has its new format'));
   const grant = (host: string, Name: string) =>
     ask(host, '/skein/grants', { Name, Key: `SHA256:${Name.padEnd(43, 'A')}`, Role: 'read' });
   const records = async (host: string) => ({

@@ -1,11 +1,9 @@
 /**
  * The row in the table `conversion` says where the rows of Skein's own tables are.
  *
- * | the row            | rows are                         | a transaction                 |
- * |--------------------|----------------------------------|-------------------------------|
- * | missing            | packed, as 0.5.0 expects         | packs what it writes          |
- * | `isComplete` false | each either packed or in a table | first completes the conversion |
- * | `isComplete` true  | in their tables                  | writes the tables             |
+ * - Without it, they are packed, as 0.5.0 expects. A transaction packs what it writes.
+ * - Until it is complete, each row is either packed or in its table. A transaction first completes the conversion.
+ * - Afterwards, all are in their tables.
  */
 import type { ReadTransaction, WriteTransaction } from './types.ts';
 

@@ -1,6 +1,6 @@
 /**
- * store: swarmkit's objects and Skein's own rows in synchronous transactions, kept in memory and in one SQLite file. A journal may keep the
- * stores of several managers equal.
+ * store: swarmkit's objects and Skein's own rows in synchronous transactions, kept in memory and in one SQLite file. A journal may
+ * keep the stores of several managers equal.
  *
  * Owns that file, its format and the objects' `meta`. It checks identity, unique names and versions, but contains no rules for
  * scheduling, allocation or validation.
@@ -13,7 +13,6 @@ export type { Commit, Journal, NoteChange, ReplicaChanges, ReplicaStore } from '
 export { openStore, type StoreOptions } from './store.ts';
 export { isSwarmkitTable, schemaOf, tableNames } from './tables.ts';
 export type {
-  AnyTable,
   Note,
   ReadTransaction,
   Store,
