@@ -68,7 +68,7 @@ export class Fences implements LoopTask {
     return events.some(({ table, object }) =>
       table === 'task'
         ? mountsOf((object as Task).spec).length > 0
-        : ['node', 'service', 'cluster', 'claim'].includes(table),
+        : ['node', 'service', 'cluster', 'claim', 'writer'].includes(table),
     );
   }
 
