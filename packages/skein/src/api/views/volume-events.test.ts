@@ -19,7 +19,9 @@ test('each failover and move is one event, before and after the conversion of th
       seen.push(`${action} ${actor.id} ${actor.attributes?.['node.new']}`);
   });
   store.update((tx) => tx.setRows('claim', [claim('db', 'n1'), claim('files', 'n1')]));
-  store.update((tx) => tx.setRows('claim', [...tx.rows('claim').with(0, claim('db', 'n1', State.LEFT)), claim('db', 'n2')]));
+  store.update((tx) =>
+    tx.setRows('claim', [...tx.rows('claim').with(0, claim('db', 'n1', State.LEFT)), claim('db', 'n2')]),
+  );
   store.convert();
   store.update((tx) =>
     tx.setRows('claim', [...tx.rows('claim').toSpliced(1, 1), claim('files', 'n1', State.MOVED), claim('files', 'n3')]),
