@@ -5232,6 +5232,38 @@ components:
             fitting:
               description: A reservation with which all replicas fit.
               type: number
+    PlainWait:
+      type: object
+      required:
+        - kind
+        - detail
+      properties:
+        kind:
+          type: string
+          enum:
+            - data-elsewhere
+            - data-node
+            - disagreement
+            - fewer-nodes
+            - last-writer
+            - late
+            - lost-writer
+            - missing-plugin
+            - mount
+            - new-volume
+            - no-address
+            - not-listening-yet
+            - only-at-localhost
+            - predecessor
+            - restore
+            - step
+            - successor
+            - unallocated
+            - unclear-copy
+            - unheard
+            - volume-moving
+        detail:
+          type: string
     PolicyCheck:
       type: object
       required:
@@ -5600,6 +5632,35 @@ components:
         IsQueued:
           description: Tells a command of 0.5.0 to follow `GET /skein/rebalance`.
           const: true
+    Refusal:
+      description: The nodes that one filter of the scheduler has rejected.
+      type: object
+      required:
+        - filter
+        - count
+      properties:
+        filter:
+          type: string
+          enum:
+            - access
+            - address
+            - availability
+            - constraints
+            - feature
+            - fitness
+            - host-port
+            - max-replicas
+            - platform
+            - plugin
+            - resources
+            - subnet
+        count:
+          type: number
+        subject:
+          description: The setting that the nodes lack, or the name of an unfit node.
+          type: string
+        detail:
+          type: string
     RepairFacts:
       type: object
       required:
@@ -5644,6 +5705,33 @@ components:
         error:
           description: Why a replica fails or waits.
           type: string
+        wait:
+          description: The same reason, if the replica waits. A leader of 0.5.0 does not tell.
+          anyOf:
+            - $ref: "#/components/schemas/PlainWait"
+            - type: object
+              required:
+                - kind
+                - refusals
+              properties:
+                kind:
+                  const: no-node
+                refusals:
+                  type: array
+                  items:
+                    $ref: "#/components/schemas/Refusal"
+            - type: object
+              required:
+                - kind
+                - service
+                - detail
+              properties:
+                kind:
+                  const: second-writer
+                service:
+                  type: string
+                detail:
+                  type: string
         nodeId:
           description: The node of that replica's failed task.
           type: string
@@ -6761,6 +6849,9 @@ components:
         Error:
           description: Why the last attempt failed.
           type: string
+        IsWaiting:
+          description: "`Error` says what the move waits for, and nothing has failed. 0.5.0 does not tell."
+          type: boolean
         Bytes:
           type: number
         Copied:

@@ -25,8 +25,10 @@ import {
   UpdateConfigSchema,
   UpdateConfig_UpdateOrder as UpdateOrder,
   UpdateStatus_UpdateState as UpdateState,
+  type UpdateStatus,
   UpdateStatusSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { setbackOf } from '../../base/swarmkit/waits.ts';
 import { lacksFailureAction, lacksOrder } from '../../swarm/spec/index.ts';
 import { invalid } from '../errors.ts';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
@@ -177,6 +179,8 @@ const updateStatus = table(UpdateStatusSchema, [
   optional('StartedAt', 'startedAt', time),
   optional('CompletedAt', 'completedAt', time),
   field('Message', 'message', text),
+  readOnly('RollbackCause', (status: UpdateStatus) => setbackOf(status).rollbackCause || undefined),
+  readOnly('LackedSuccessor', (status: UpdateStatus) => setbackOf(status).lackedSuccessor || undefined),
 ]);
 
 const jobStatus = table(JobStatusSchema, [

@@ -1,4 +1,5 @@
 /** swarmkit's Task → Docker's (moby daemon/cluster/convert/task.go). */
+
 import { TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   ContainerStatusSchema,
@@ -6,8 +7,11 @@ import {
   TaskState,
   type TaskStatus,
   TaskStatusSchema,
+  TaskWait_RefusalSchema,
+  TaskWaitSchema,
   VolumeAttachmentSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { storedWaits, waitsOf } from '../../base/swarmkit/waits.ts';
 import { always, field, optional, readOnly, struct, table } from './codec.ts';
 import { annotations, genericResource, meta, version } from './common.ts';
 import { portConfig } from './endpoint.ts';
@@ -25,11 +29,29 @@ const containerStatus = table(ContainerStatusSchema, [
   always('ExitCode', 'exitCode', int32),
 ]);
 
+const refusal = table(TaskWait_RefusalSchema, [
+  field('Filter', 'filter', text),
+  field('Count', 'count', int32),
+  field('Subject', 'subject', text),
+  field('Detail', 'detail', text),
+]);
+
+const wait = table(TaskWaitSchema, [
+  field('Kind', 'kind', text),
+  field('Detail', 'detail', text),
+  field('Service', 'service', text),
+  field('Refusals', 'refusals', list(refusal)),
+]);
+
 const status = table(TaskStatusSchema, [
   readOnly('Timestamp', ({ timestamp }: TaskStatus) => formatTime(timestamp)),
   field('State', 'state', state),
   field('Message', 'message', text),
   field('Err', 'err', text),
+  readOnly('Waits', (stored: TaskStatus) => {
+    const waits = storedWaits(...waitsOf(stored));
+    return waits.length > 0 ? waits.map(wait.encode) : undefined;
+  }),
   optional('ContainerStatus', 'container', containerStatus),
   struct('PortStatus', 'portStatus', table(PortStatusSchema, [field('Ports', 'ports', list(portConfig))])),
 ]);

@@ -1,35 +1,113 @@
-/** How a task's status says what the task waits for. */
+/** Why a task waits, and the words for that in its status. Code decides by the type, and only people read the words. */
 
-/** Begins the last part of a running task's error while the task waits to be replaced. */
-export const successorWait = 'waits for its successor: ';
+const nodes = (count: number): string => (count === 1 ? '1 node' : `${count} nodes`);
 
-export function withoutSuccessorWait(error: string): string {
-  const start = error.indexOf(successorWait);
-  return start < 0 ? error : error.slice(0, start).replace(/; $/, '');
+/** The nodes that one filter of the scheduler has rejected. */
+export interface Refusal {
+  readonly filter:
+    | 'availability'
+    | 'resources'
+    | 'plugin'
+    | 'constraints'
+    | 'platform'
+    | 'feature'
+    | 'access'
+    | 'host-port'
+    | 'max-replicas'
+    | 'address'
+    | 'subnet'
+    | 'fitness';
+  readonly count: number;
+  /** The setting that the nodes lack, or the name of an unfit node. */
+  readonly subject?: string;
+  readonly detail?: string;
 }
 
-/** @returns what the successor of a running task still needs, if anything. */
-export const successorWaitIn = (error: string): string | undefined => error.split(successorWait)[1];
+/** A pending task waits for these. The rule that decides also writes the `detail`, with its remedy. */
+type PendingKind =
+  | 'no-address'
+  /** Its service or network lacks something else. */
+  | 'unallocated'
+  /** After a restore, a node may still use its address. */
+  | 'restore'
+  /** The node of its data cannot take it. */
+  | 'data-node'
+  /** That node has room when another task has stopped. */
+  | 'predecessor'
+  /** A job or a reader can never get all of its data. */
+  | 'data-elsewhere'
+  | 'volume-moving'
+  /** The user has to choose among copies, or a node has to tell about its copy after a restore. */
+  | 'unclear-copy'
+  /** A node's disk contradicts the store. */
+  | 'disagreement'
+  /** A node that may have its volumes does not answer. */
+  | 'unheard'
+  | 'missing-plugin'
+  /** The last writer of its data is about to stop. */
+  | 'last-writer'
+  /** The last writer's node is down. */
+  | 'lost-writer';
 
-/** A node adds the reason of a long step to dockerd's message: `preparing: pulling nginx: 3MB of 70MB`. */
-const stepWait = /^(preparing|starting|started): (.*)/s;
+/** They stay in the status of a task that has got its node, while that reports no error. */
+export const remarkKinds = ['fewer-nodes', 'new-volume'] as const;
+/** A node adds these to dockerd's message: `preparing: pulling nginx: 3MB of 70MB`. `not-listening-yet` ends by itself. */
+export const stepKinds = ['step', 'not-listening-yet', 'only-at-localhost'] as const;
 
-export const withoutStepWait = (message: string): string => message.replace(stepWait, '$1');
-export const stepWaitIn = (message: string): string | undefined => stepWait.exec(message)?.[2];
+/** `mount`: it does not answer. `late`: the task has not listened in time. `successor`: it runs until that can start. */
+type PlacedKind = (typeof remarkKinds | typeof stepKinds)[number] | 'mount' | 'late' | 'successor';
 
-/** Follows the name of the slot whose data a pending task must not write to. */
-export const secondWriter = ', and a second writer could destroy it';
+export type PlainWait = { readonly kind: PendingKind | PlacedKind; readonly detail: string };
 
-/** Follows the nodes that have the data of a job or a reader, if the task can never get all of it. */
-export const dataElsewhere = ', so the task would miss data';
+export type Wait =
+  | PlainWait
+  /** The filter that has rejected the most nodes comes first. */
+  | { readonly kind: 'no-node'; readonly refusals: readonly Refusal[] }
+  /** A slot of `service` writes to the task's data. */
+  | { readonly kind: 'second-writer'; readonly service: string; readonly detail: string };
 
-/** @returns the service whose slot keeps a pending task from its data, if that is the task's error. */
-export const rivalWriterIn = (error: string): string | undefined =>
-  new RegExp(` belongs to (\\S+)\\.\\d+${secondWriter}`).exec(error)?.[1];
+/** The words before a `detail`. */
+export const openings: Partial<Record<Wait['kind'], string>> = {
+  restore: 'the swarm was restored: ',
+  'fewer-nodes': 'spread over fewer nodes: ',
+  'new-volume': 'runs on a new volume: ',
+  late: 'not ready: ',
+  successor: 'waits for its successor: ',
+};
 
-/** Begins the error of a running task that has not listened in time. */
-export const notReady = 'not ready: ';
+export function wordsFor(wait: Wait): string {
+  if (wait.kind !== 'no-node') return (openings[wait.kind] ?? '') + wait.detail;
+  return wait.refusals.length > 0 ? `no suitable node (${wordsForRefusals(wait.refusals)})` : 'no suitable node';
+}
 
-/** The waits of a running task whose published ports are closed. The first one ends by itself. */
-export const notListeningYet = 'it does not listen yet';
-export const onlyAtLocalhost = 'only at localhost, not at 0.0.0.0';
+/** swarmkit's words, where it has the filter (manager/scheduler/filter.go). @param isCounted false where the text names the nodes. */
+export function wordsForRefusals(refusals: readonly Refusal[], isCounted = true): string {
+  const wordsOf = ({ filter, count, subject, detail }: Refusal): string => {
+    const on = isCounted ? ` on ${nodes(count)}` : '';
+    return {
+      availability: `${nodes(count)} not available for new tasks`,
+      resources: `insufficient resources${on}`,
+      plugin: `missing plugin${on}`,
+      constraints: `scheduling constraints not satisfied${on}`,
+      platform: `unsupported platform${on}`,
+      feature: `${subject} is not available${on}: ${detail}`,
+      access: `${subject} is not allowed${on}: ${detail}`,
+      'host-port': `host-mode port already in use${on}`,
+      'max-replicas': 'max replicas per node limit exceed',
+      address: `no address left for the load balancer of ${nodes(count)}`,
+      subnet: `a network has grown since ${nodes(count)} joined it`,
+      fitness:
+        count === 1
+          ? `${subject} cannot start tasks: ${detail}`
+          : `${count} nodes cannot start tasks, such as ${subject}: ${detail}`,
+    }[filter];
+  };
+  return refusals.map(wordsOf).join('; ');
+}
+
+export const isRefusedBy = (wait: Wait | undefined, filter: Refusal['filter']): boolean =>
+  wait?.kind === 'no-node' && wait.refusals.some((refusal) => refusal.filter === filter);
+
+/** @returns the first wait of these kinds. */
+export const waitAmong = (waits: readonly Wait[], ...kinds: readonly PlainWait['kind'][]): PlainWait | undefined =>
+  waits.find((wait): wait is PlainWait => kinds.some((kind) => kind === wait.kind));

@@ -118,7 +118,16 @@ export type Service = Meta &
     Spec: ServiceSpec;
     PreviousSpec: ServiceSpec;
     Endpoint: { Spec: EndpointSpec; Ports: PortConfig[]; VirtualIPs: { NetworkID: string; Addr: string }[] };
-    UpdateStatus: { State: string; StartedAt: string; CompletedAt: string; Message: string };
+    UpdateStatus: {
+      State: string;
+      StartedAt: string;
+      CompletedAt: string;
+      Message: string;
+      /** Skein's own: why the manager has rolled back by itself. */
+      RollbackCause: string;
+      /** Skein's own: the update has ended because a successor could not start, so no failed task tells why. */
+      LackedSuccessor: boolean;
+    };
     ServiceStatus: { RunningTasks: Int64; DesiredTasks: Int64; CompletedTasks: Int64 };
     JobStatus: { JobIteration: { Index: Int64 }; LastExecution: string };
     /** Skein's own, in a list with `history=true`: the latest change of the spec, and the updates without one since. */
@@ -153,6 +162,13 @@ export type Task = Meta &
       Message: string;
       /** For a container that has failed: dockerd's words, then the reason and its last output. One line. */
       Err: string;
+      /** Skein's own: the reasons that `Err` and `Message` put into words. */
+      Waits: {
+        Kind: string;
+        Detail: string;
+        Service: string;
+        Refusals: { Filter: string; Count: number; Subject: string; Detail: string }[];
+      }[];
       ContainerStatus: { ContainerID: string; PID: number; ExitCode: number };
       PortStatus: { Ports: PortConfig[] };
     };

@@ -80,6 +80,8 @@ export interface VolumeMove {
   Phase: 'copying' | 'stopping' | 'installing' | 'done' | 'failed';
   /** Why the last attempt failed. */
   Error: string;
+  /** `Error` says what the move waits for, and nothing has failed. 0.5.0 does not tell. */
+  IsWaiting?: boolean | undefined;
   Bytes: number;
   /** The bytes of all rounds, which may be more than `Bytes`. */
   Copied: number;

@@ -1,7 +1,7 @@
 /** Tells a command that its task waits for another writer, or for data that it cannot get. More waiting changes neither. */
-import { dataElsewhere, rivalWriterIn } from '../containers/task-waits.ts';
+import type { Wait } from '../containers/task-waits.ts';
 import type { Service, Task } from '../engine-api/index.ts';
-import { stateOf } from './progress.ts';
+import { stateOf, waitsOf } from './progress.ts';
 
 /** A pending task shows its former reason until the manager has looked at it again. */
 const patienceMs = 5_000;
@@ -18,18 +18,13 @@ export class BarredTasks {
 
   /** @returns why a task will not start. */
   check(service: Service, tasks: readonly Task[]): string | undefined {
-    const errors = tasks.flatMap(
-      (task) =>
-        (stateOf(task) === 'pending' &&
-          ['running', 'complete'].includes(task.DesiredState ?? '') &&
-          task.Status?.Err) ||
-        [],
-    );
-    const error = errors.find((each) => {
-      if (each.includes(dataElsewhere)) return true;
-      const rival = rivalWriterIn(each);
-      return rival !== undefined && (rival === service.Spec?.Name || !this.#planned.includes(rival));
-    });
+    const isLasting = (wait: Wait): boolean =>
+      wait.kind === 'data-elsewhere' ||
+      (wait.kind === 'second-writer' && (wait.service === service.Spec?.Name || !this.#planned.includes(wait.service)));
+    const error =
+      tasks
+        .filter((task) => stateOf(task) === 'pending' && ['running', 'complete'].includes(task.DesiredState ?? ''))
+        .find((task) => waitsOf(task).some(isLasting))?.Status?.Err ?? undefined;
     const since = this.#since.get(service.ID) ?? performance.now();
     if (error === undefined) this.#since.delete(service.ID);
     else this.#since.set(service.ID, since);

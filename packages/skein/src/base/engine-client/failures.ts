@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { CommandError } from '../command-error.ts';
 import { mayFinish } from '../containers/compose-labels.ts';
 import { withoutOutput } from '../containers/evidence.ts';
-import { notListeningYet, notReady, onlyAtLocalhost, stepWaitIn } from '../containers/task-waits.ts';
+import { wordsFor } from '../containers/task-waits.ts';
 import type { EngineClient, Service, Task } from '../engine-api/index.ts';
 import { defaultReadyMs, parseReady, skeinLabels } from '../labels/index.ts';
 import { printable } from '../text/printable.ts';
@@ -13,7 +13,7 @@ import { hasFailed, isFinal, presentTasks, slotOf } from './ended-tasks.ts';
 import { FailingSlot } from './failing-slot.ts';
 import { NameResolver } from './names.ts';
 import type { Outcome, OwnChange } from './own-change.ts';
-import { isLate, isReady, isTerminal, runsForever, stateOf } from './progress.ts';
+import { isLate, isReady, isTerminal, runsForever, stateOf, stepOf } from './progress.ts';
 
 /** Under `docker compose up`, too, tasks may fail for a while, until the services that they need are ready. */
 export const shortPatienceMs = 60_000;
@@ -138,11 +138,11 @@ export class Failures {
   #misplaced({ service, current }: Seen): string | undefined {
     const chosenMs = parseReady(service.Spec?.Labels?.[skeinLabels.ready.key] ?? '');
     for (const task of current.filter(isRunning)) {
-      const wait = stepWaitIn(task.Status?.Message ?? '');
-      if (wait === undefined || wait === notListeningYet) continue;
-      const limitMs = chosenMs ?? (wait.endsWith(onlyAtLocalhost) ? localhostMs : defaultReadyMs);
-      if (this.#lasted(`${task.ID} ${wait}`) >= limitMs)
-        return `its task is ${notReady}${wait} (with the label ${skeinLabels.ready.key}=0, new tasks need no port)`;
+      const wait = stepOf(task);
+      if (wait === undefined || wait.kind === 'not-listening-yet') continue;
+      const limitMs = chosenMs ?? (wait.kind === 'only-at-localhost' ? localhostMs : defaultReadyMs);
+      if (this.#lasted(`${task.ID} ${wait.detail}`) >= limitMs)
+        return `its task is ${wordsFor({ ...wait, kind: 'late' })} (with the label ${skeinLabels.ready.key}=0, new tasks need no port)`;
     }
     return undefined;
   }

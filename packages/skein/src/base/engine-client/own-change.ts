@@ -1,7 +1,8 @@
 /** Tells a command what has become of the change that it has made to a service. */
+
 import { isDeepStrictEqual } from 'node:util';
-import { rollbackCauseIn } from '../containers/update-messages.ts';
 import type { Service, ServiceSpec, Task } from '../engine-api/index.ts';
+import { setbackOf } from './progress.ts';
 
 export interface Write {
   /** `scale` asks only for a number of tasks, of any version. `none` waits for a service that it has not written. */
@@ -50,19 +51,20 @@ export class OwnChange {
     this.#stored ??= kind === 'none' || kind === 'rollback' ? service : { ...service, UpdateStatus: undefined };
     const isReplaced = !this.#holds(this.#stored.Spec ?? {}, service.Spec ?? {});
     const [state, message] = [service.UpdateStatus?.State ?? '', service.UpdateStatus?.Message ?? ''];
+    const { rollbackCause } = setbackOf(service);
     const isOwnRollback = kind === 'rollback' || isRollback(this.#stored);
     if (kind !== 'rollback' && isRollback(service) && (isReplaced || (kind !== 'scale' && !isOwnRollback)))
-      return this.#undone(state, message);
+      return this.#undone(state, message, rollbackCause);
     if (isReplaced) return failed('a later update of the service has replaced this one');
     if (kind === 'scale') return { is: 'settled' };
     if (state === 'paused') return failed(`service update paused: ${message}`);
     // An update that was rolled back before it stopped a task has left this spec running.
-    if (state === 'rollback_paused' && !rollbackCauseIn(message)) return failed(`service rollback paused: ${message}`);
+    if (state === 'rollback_paused' && !rollbackCause) return failed(`service rollback paused: ${message}`);
     return { is: state === 'updating' || state === 'rollback_started' ? 'updating' : 'settled' };
   }
 
-  #undone(state: string, message: string): Outcome {
-    this.#cause = rollbackCauseIn(message) ?? this.#cause;
+  #undone(state: string, message: string, rollbackCause: string): Outcome {
+    this.#cause = rollbackCause || this.#cause;
     const cause = this.#cause ?? 'the service was rolled back before this update had completed';
     if (state === 'rollback_started') return this.#cause === undefined ? failed(cause) : { is: 'undoing' };
     if (state === 'rollback_paused' && message !== cause)

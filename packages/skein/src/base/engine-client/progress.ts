@@ -1,6 +1,8 @@
 /** Tells from its tasks how far a service has come. */
+
 import { mayFinish } from '../containers/compose-labels.ts';
-import { notReady, stepWaitIn, successorWaitIn } from '../containers/task-waits.ts';
+import { setbackInWords, waitsInWords } from '../containers/older-words.ts';
+import { stepKinds, type Wait, waitAmong } from '../containers/task-waits.ts';
 import type { Service, SwarmNode, Task } from '../engine-api/index.ts';
 
 /** The states of a running task in order (swarmkit TaskState). A task in any other state has ended. */
@@ -89,20 +91,46 @@ export function readProgress(
   };
 }
 
+export function waitsOf({ Status }: Task): Wait[] {
+  const typed = Status?.Waits?.map(({ Kind, Detail, Service, Refusals }) => ({
+    kind: Kind,
+    detail: Detail ?? '',
+    service: Service,
+    refusals:
+      Refusals?.map((each) => ({
+        filter: each.Filter,
+        count: each.Count,
+        subject: each.Subject,
+        detail: each.Detail,
+      })) ?? [],
+  }));
+  return (typed as Wait[] | undefined) ?? waitsInWords(Status?.Err ?? '', Status?.Message ?? '');
+}
+
+/** @returns why the task's node takes long for a step. */
+export const stepOf = (task: Task) => waitAmong(waitsOf(task), ...stepKinds);
+
+/** @returns what has ended the service's update. */
+export function setbackOf({ UpdateStatus }: Service): ReturnType<typeof setbackInWords> {
+  const { RollbackCause, LackedSuccessor, Message } = UpdateStatus ?? {};
+  if (!RollbackCause && !LackedSuccessor) return setbackInWords(Message ?? '');
+  return { rollbackCause: RollbackCause ?? '', lackedSuccessor: LackedSuccessor ?? false };
+}
+
 /** @param tasks of any spec. @returns what an update waits for before it stops the next task. */
 export const awaitedBy = (tasks: readonly Task[]): string | undefined =>
-  tasks.flatMap((task) => (desired(task) === 'running' && successorWaitIn(task.Status?.Err ?? '')) || [])[0];
+  tasks.flatMap((task) => (desired(task) === 'running' && waitAmong(waitsOf(task), 'successor')?.detail) || [])[0];
 
 const desired = (task: Task) => task.DesiredState ?? '';
 export const stateOf = (task: Task): string => task.Status?.State ?? '';
 
 /** @returns whether a task runs, but has not listened in time. */
 export const isLate = (task: Task): boolean =>
-  stateOf(task) === 'running' && (task.Status?.Err?.startsWith(notReady) ?? false);
+  stateOf(task) === 'running' && waitAmong(waitsOf(task), 'late') !== undefined;
 
 /** A service's first task runs at once. Its message says for a while that it does not listen yet. */
 export const isReady = (task: Task): boolean =>
-  stateOf(task) === 'running' && !isLate(task) && stepWaitIn(task.Status?.Message ?? '') === undefined;
+  stateOf(task) === 'running' && !isLate(task) && stepOf(task) === undefined;
 
 /** @returns false for the tasks of a job's earlier runs. */
 export const isOfLatestRun = (service: Service, task: Task): boolean =>

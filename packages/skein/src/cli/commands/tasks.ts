@@ -1,8 +1,7 @@
 import { evidenceIn } from '../../base/containers/evidence.ts';
-import { stepWaitIn } from '../../base/containers/task-waits.ts';
 import type { Service, SwarmNode, Task } from '../../base/engine-api/index.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
-import { awaitedBy } from '../../base/engine-client/progress.ts';
+import { awaitedBy, stepOf } from '../../base/engine-client/progress.ts';
 import { inOrder } from '../../base/engine-client/together.ts';
 import { naturalOrder } from '../../base/text/natural-order.ts';
 import { printable } from '../../base/text/printable.ts';
@@ -120,7 +119,7 @@ function printEvidence({ err }: Context, rows: readonly Row[], labels: ReadonlyM
 }
 
 function waitOf(task: Task): string | undefined {
-  return task.DesiredState === 'shutdown' ? undefined : (awaitedBy([task]) ?? stepWaitIn(task.Status?.Message ?? ''));
+  return task.DesiredState === 'shutdown' ? undefined : (awaitedBy([task]) ?? stepOf(task)?.detail);
 }
 
 const created = (task: Task): number => Date.parse(task.CreatedAt ?? '');

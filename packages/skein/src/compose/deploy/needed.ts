@@ -10,10 +10,9 @@ import {
   ranAgainLabel,
   servesEarlyLabel,
 } from '../../base/containers/compose-labels.ts';
-import { rollbackCauseIn } from '../../base/containers/update-messages.ts';
 import type { Service, ServiceSpec, Task } from '../../base/engine-api/index.ts';
 import { hasFailed, isFinal, presentTasks } from '../../base/engine-client/ended-tasks.ts';
-import { isTerminal, runsForever, stateOf } from '../../base/engine-client/progress.ts';
+import { isTerminal, runsForever, setbackOf, stateOf } from '../../base/engine-client/progress.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
 import { skeinLabels } from '../../base/labels/index.ts';
 import { serviceName } from '../convert/scope.ts';
@@ -72,8 +71,7 @@ function markRetry(services: readonly Service[], plan: readonly PlannedService[]
     ({ action, spec }) => action !== 'keep' && deploymentOf(spec) > latestDeployment(services),
   );
   const again = earlier.filter((service) => written.some(({ existing }) => existing?.ID === service.ID));
-  const hasFailed = (service: Service): boolean =>
-    isPaused(service) || !!rollbackCauseIn(service.UpdateStatus?.Message);
+  const hasFailed = (service: Service): boolean => isPaused(service) || setbackOf(service).rollbackCause !== '';
   if (!again.some(hasFailed) || !again.every((service) => hasFailed(service) || isJob(service.Spec))) return;
   const first = String(Math.min(...earlier.map(({ Spec }) => deploymentOf(Spec))));
   for (const { spec } of written) spec.Labels = { ...spec.Labels, [continuesLabel]: first };

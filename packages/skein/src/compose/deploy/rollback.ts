@@ -1,11 +1,11 @@
 /** Returns the services that the latest deployment changed to their previous specs. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { rollbackCauseIn } from '../../base/containers/update-messages.ts';
 import type { Service } from '../../base/engine-api/index.ts';
 import { Failures, type Waiting } from '../../base/engine-client/failures.ts';
 import { awaitHttps } from '../../base/engine-client/https.ts';
 import { OwnChange } from '../../base/engine-client/own-change.ts';
+import { setbackOf } from '../../base/engine-client/progress.ts';
 import { byName, labelled, nameOf, networkNames } from '../stack-objects.ts';
 import { changesOf, deploymentOf, describe, isJob, ofLatestNumber, ranAgain } from './changes.ts';
 import { failing, httpsWatchOf, type Target, updateService } from './target.ts';
@@ -21,7 +21,7 @@ export async function rollBackStack(target: Target, waiting: Waiting): Promise<v
     return reason === undefined;
   });
   // The manager has begun what the user asks for, so the command only waits.
-  const returning = latest.filter(({ UpdateStatus }) => rollbackCauseIn(UpdateStatus?.Message));
+  const returning = latest.filter((service) => setbackOf(service).rollbackCause);
   if (services.length + returning.length === 0) throw new CommandError(`nothing to roll back in stack: ${stack}`);
   const changes = new Map(
     returning.map((stored) => [nameOf(stored), new OwnChange(stored.ID ?? '', { kind: 'none', stored })]),

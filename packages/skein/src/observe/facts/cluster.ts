@@ -61,7 +61,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
     const replicas = new Map(
       services.map((each) => {
         const facts = replicasOf(each, byService.get(each.id) ?? [], down, Date.now());
-        const isUnplaced = facts?.hasNoNode || facts?.error.startsWith('no suitable node');
+        const isUnplaced = facts?.hasNoNode || facts?.wait?.kind === 'no-node';
         return [each.id, facts && isUnplaced ? { ...facts, placement: placementOf(each, nodes, tasks) } : facts];
       }),
     );

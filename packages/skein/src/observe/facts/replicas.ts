@@ -1,13 +1,15 @@
 /** Whether a service has its tasks, from the manager's store. Pure. */
+
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { completedText, evidenceIn, lostText, memoryLimitIn, withHostText } from '../../base/containers/evidence.ts';
-import { stepWaitIn, successorWaitIn, withoutSuccessorWait } from '../../base/containers/task-waits.ts';
+import { stepKinds, type Wait, waitAmong } from '../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   RestartPolicy_RestartCondition,
   TaskState,
   UpdateStatus_UpdateState,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { waitsOf, withSuccessorWait } from '../../base/swarmkit/waits.ts';
 import { hasFinished, isReady } from '../../swarm/manager/index.ts';
 import type { ReplicaFacts } from '../model/facts.ts';
 import { killedStopOf } from './stops.ts';
@@ -29,6 +31,7 @@ const periodicSeconds = 10n;
 interface Slot {
   readonly state: 'running' | 'starting' | 'done' | 'missing';
   readonly error: string;
+  readonly wait: Wait | undefined;
   /** Failures in a row, if they go on. */
   readonly crashes: number;
   readonly isYoung: boolean;
@@ -78,13 +81,16 @@ export function replicasOf(
   const troubled = slots.filter(({ state, crashes, hasRelapses }) => state === 'missing' || crashes > 0 || hasRelapses);
   const troubledOn = [...new Set(troubled.flatMap((slot) => slot.troubledOn))];
   const isUpToDate = present.filter(isWanted).every((task) => task.specVersion?.index === service.specVersion?.index);
-  const [awaited] = present.filter(isWanted).flatMap(({ status }) => successorWaitIn(status?.err ?? '') ?? []);
+  const [awaited] = present
+    .filter(isWanted)
+    .flatMap(({ status }) => waitAmong(waitsOf(status), 'successor')?.detail ?? []);
   return {
     wanted: Math.max(0, all - count('done')),
     running: count('running'),
     starting: count('starting') + (isNew ? Math.max(0, all - slots.length) : 0),
     crashes: worst?.crashes ?? 0,
     error: worst?.error ?? '',
+    ...(worst?.wait && { wait: worst.wait }),
     ...(worst?.nodeId && { nodeId: worst.nodeId }),
     ...(worst?.isGivenUp && { isGivenUp: true }),
     ...(worst?.hasRelapses && { hasRelapses: true }),
@@ -133,8 +139,10 @@ function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<st
   const runs = (task: Task): boolean => isReady(task) && !down.has(task.nodeId);
   const crashed = [latest, previous].find((task) => task !== undefined && isCrash(task));
   const isOnLostNode = down.has(latest.nodeId) && stateOf(latest) <= TaskState.RUNNING;
-  const wait = stepWaitIn(latest.status?.message ?? '') ?? '';
-  const ownError = latest.status?.err === wait ? '' : withoutSuccessorWait(latest.status?.err ?? '');
+  const own = latest.status && withSuccessorWait(latest.status, undefined);
+  const causes = waitsOf(own);
+  const step = waitAmong(causes, ...stepKinds);
+  const ownError = own && own.err !== step?.detail ? own.err : '';
   const error =
     (isOnLostNode ? 'its node is down' : ownError) || (crashed && (crashed.status?.err || completedText)) || '';
   const isYoung = isWanted(latest) && (!runs(latest) || now - msOf(latest.status?.appliedAt) < youngMs);
@@ -143,7 +151,8 @@ function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<st
   const failures = history.slice(0, relapses.crashes > 0 ? 3 : 2).filter(isCrash);
   const slot = (state: Slot['state']): Slot => ({
     state,
-    error: state === 'missing' ? error || wait : error,
+    error: state === 'missing' ? error || (step?.detail ?? '') : error,
+    wait: isOnLostNode ? undefined : causes.find((wait) => wait !== step),
     ...relapses,
     troubledOn: down.has(placed) ? [placed] : failures.map(({ nodeId }) => nodeId),
     isYoung,

@@ -1,4 +1,5 @@
 /** Facts that only a manager has: its store's nodes, services and tasks, and public names. The rules of facts.ts apply. */
+import type { Wait } from '../../base/containers/task-waits.ts';
 import type { HttpsStatus } from '../../base/engine-api/index.ts';
 import type { KilledStopFacts, PlacementFacts } from './task-facts.ts';
 
@@ -131,6 +132,8 @@ export type ReplicaFacts = {
   readonly crashes: number;
   /** Why a replica fails or waits. */
   readonly error: string;
+  /** The same reason, if the replica waits. A leader of 0.5.0 does not tell. */
+  readonly wait?: Wait;
   /** The node of that replica's failed task. */
   readonly nodeId?: string;
   /** Its restart policy allows that replica no further task. */

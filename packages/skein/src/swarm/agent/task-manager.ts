@@ -1,10 +1,9 @@
 import { clone, equals } from '@bufbuild/protobuf';
 import { withoutOutput } from '../../base/containers/evidence.ts';
-import { withoutStepWait } from '../../base/containers/task-waits.ts';
 import { type Clock, delay, errorText, type Logger, type RepeatedMessages, Wakeup } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
-import { addFacts, type StepOutcome, step } from './task-step.ts';
+import { addFacts, type StepOutcome, step, withStep } from './task-step.ts';
 import type { Fitness, TaskController } from './types.ts';
 
 /** Pause before a step is retried after a temporary error (swarmkit agent/task.go). */
@@ -90,14 +89,13 @@ export class TaskManager {
   async #step(signal: AbortSignal): Promise<StepOutcome> {
     const { clock, logger } = this.#options;
     const { status } = this.#task;
-    const plain = status && { ...status, message: withoutStepWait(status.message) };
+    const plain = status && withStep(status, undefined);
     const ended = new AbortController();
     const explain = async (before: TaskStatus): Promise<void> => {
       for (;;) {
         await delay(clock, explainMs, ended.signal);
-        const wait = await this.controller.waitsFor?.();
-        const message = wait ? `${before.message}: ${wait}` : before.message;
-        if (!ended.signal.aborted && message !== this.#task.status?.message) this.#moved({ ...before, message });
+        const next = withStep(before, await this.controller.waitsFor?.());
+        if (!ended.signal.aborted && next.message !== this.#task.status?.message) this.#moved(next);
       }
     };
     const warn = (error: unknown): void => {

@@ -1,6 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { notReady, withoutStepWait } from '../../base/containers/task-waits.ts';
+import { type PlainWait, stepKinds, wordsFor } from '../../base/containers/task-waits.ts';
 import { errorText } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
@@ -9,6 +9,7 @@ import {
   type TaskStatus,
   TaskStatusSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { storedWaits } from '../../base/swarmkit/waits.ts';
 import { ContainerFailure, type TaskController, TemporaryError } from './types.ts';
 
 /** The result of one step. */
@@ -46,13 +47,18 @@ export async function step(
   let status: TaskStatus;
   try {
     await move.action(signal);
-    status = Object.assign(clone(TaskStatusSchema, current), { state: move.to, message: move.message, err: '' });
+    status = Object.assign(clone(TaskStatusSchema, current), {
+      state: move.to,
+      message: move.message,
+      err: '',
+      waits: [],
+    });
   } catch (error) {
     if (signal.aborted) return { kind: 'retry', status: current, cause: error };
     if (error instanceof TemporaryError) return { kind: 'retry', status: withError(current, error), cause: error };
     const state = current.state < TaskState.STARTING ? TaskState.REJECTED : TaskState.FAILED;
     const err = error instanceof ContainerFailure ? error.message : errorText(error);
-    status = Object.assign(clone(TaskStatusSchema, current), { state, err });
+    status = Object.assign(clone(TaskStatusSchema, current), { state, err, waits: [] });
   }
   if (status.state >= TaskState.STARTING && status.state !== TaskState.REJECTED) await addFacts(status, controller);
   if (!equals(TaskStatusSchema, status, current)) status.timestamp = timestampFromMs(now());
@@ -61,7 +67,14 @@ export async function step(
 
 /** Adds the reason for a delay to the status. A repeated reason changes nothing. */
 function withError(status: TaskStatus, error: TemporaryError): TaskStatus {
-  return Object.assign(clone(TaskStatusSchema, status), { err: errorText(error) });
+  return Object.assign(clone(TaskStatusSchema, status), { err: errorText(error), waits: storedWaits(error.wait) });
+}
+
+/** Adds the reason of a long step to dockerd's message, in place of an earlier one. */
+export function withStep(status: TaskStatus, step: PlainWait | undefined): TaskStatus {
+  const message = [status.message.split(': ')[0], step?.detail].filter(Boolean).join(': ');
+  const others = status.waits.filter(({ kind }) => !stepKinds.some((each) => each === kind));
+  return { ...status, message, waits: [...others, ...storedWaits(step)] };
 }
 
 interface Transition {
@@ -105,8 +118,9 @@ export async function addFacts(status: TaskStatus, controller: TaskController): 
   if ('containerId' in facts) {
     status.container = create(ContainerStatusSchema, { ...facts, isLate: lateness !== undefined });
     if (status.state === TaskState.RUNNING) {
-      status.err = lateness ? notReady + lateness : '';
-      status.message = [withoutStepWait(status.message), await controller.waitsFor?.()].filter(Boolean).join(': ');
+      const late = lateness ? ({ kind: 'late', detail: lateness } as const) : undefined;
+      status.err = late ? wordsFor(late) : '';
+      Object.assign(status, withStep({ ...status, waits: storedWaits(late) }, await controller.waitsFor?.()));
     }
   }
   const ports = await withinTime(controller.portStatus());

@@ -3,6 +3,7 @@
  * state machine. The executor owns containers and networks.
  */
 
+import type { PlainWait } from '../../base/containers/task-waits.ts';
 import type { Probe } from '../../base/network/isolation.ts';
 import type {
   DataPathReport,
@@ -29,6 +30,12 @@ import type {
  */
 export class TemporaryError extends Error {
   override readonly name = 'TemporaryError';
+  readonly wait: PlainWait | undefined;
+
+  constructor(detail: string, { kind, ...options }: ErrorOptions & { kind?: PlainWait['kind'] } = {}) {
+    super(detail, options);
+    this.wait = kind && { kind, detail };
+  }
 }
 
 /** A task's container has failed. The message may quote its output, so it is reported as it is. */
@@ -112,7 +119,7 @@ export interface TaskController {
   /** Runs beside `wait`, and calls `changed` when the facts may have changed. */
   follow?(signal: AbortSignal, changed: () => Promise<void>): Promise<void>;
   /** @returns what a long `prepare` or `start` is waiting for, or a container that has just started. */
-  waitsFor?(): Promise<string | undefined>;
+  waitsFor?(): Promise<PlainWait | undefined>;
   /** Reported with the status. undefined before the container exists. */
   containerFacts(): Promise<ContainerFacts | undefined>;
   portStatus(): Promise<PortStatus | undefined>;

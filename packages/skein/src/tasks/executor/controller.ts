@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { create } from '@bufbuild/protobuf';
 import { mayFinish } from '../../base/containers/compose-labels.ts';
 import { evidenceText, withEvidence } from '../../base/containers/evidence.ts';
+import type { PlainWait } from '../../base/containers/task-waits.ts';
 import {
   errorText,
   hasCode,
@@ -303,8 +304,8 @@ export class ContainerController implements TaskController {
     return new ContainerFailure(withEvidence(words, evidence ? evidenceText(evidence) : ''));
   }
 
-  async waitsFor(): Promise<string | undefined> {
-    if (this.#fetch) return this.#fetch.progress;
+  async waitsFor(): Promise<PlainWait | undefined> {
+    if (this.#fetch) return this.#fetch.progress ? { kind: 'step', detail: this.#fetch.progress } : undefined;
     const state = this.#exists() ? this.#context.runtime.state(this.containerId) : undefined;
     if (!state?.Running) return undefined;
     const isNew = Date.now() - Date.parse(state.StartedAt) < startNoticeMs;
@@ -313,7 +314,8 @@ export class ContainerController implements TaskController {
     if (isNew) return undefined;
     const { health } =
       (await this.#context.runtime.evidence(this.containerId, 'health').catch(ifCode('NotFound'))) ?? {};
-    return health ? `failing ${evidenceText({ health, output: '' })}` : 'no health check has ended yet';
+    const detail = health ? `failing ${evidenceText({ health, output: '' })}` : 'no health check has ended yet';
+    return { kind: 'step', detail };
   }
 
   async containerFacts(): Promise<ContainerFacts | undefined> {
@@ -386,7 +388,8 @@ export class ContainerController implements TaskController {
     try {
       await action();
     } catch (error) {
-      if (error instanceof DeadMount) throw new TemporaryError(`waiting for ${error.subject}`, { cause: error });
+      if (error instanceof DeadMount)
+        throw new TemporaryError(`waiting for ${error.subject}`, { cause: error, kind: 'mount' });
       // An interrupted step is repeated, or followed by `shutdown`.
       if (!signal.aborted && !(error instanceof TemporaryError)) await this.#shutdownOfFailed(signal);
       throw error;

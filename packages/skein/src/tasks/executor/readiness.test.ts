@@ -114,9 +114,12 @@ test('a late task becomes ready when it listens', async () => {
 test('a first task says that it does not listen yet, and then counts as a server', async () => {
   const { readiness, run, goTo } = start({ published: 8080, ports: { 20: [at(8080)] } });
   await run();
-  assert.deepEqual([readiness.awaited, readiness.isServer], ['it does not listen yet', false]);
+  assert.deepEqual([readiness.awaited?.detail, readiness.isServer], ['it does not listen yet', false]);
   await goTo(21);
-  assert.deepEqual([readiness.awaited, readiness.isServer, readiness.listening?.ports], [undefined, true, [web]]);
+  assert.deepEqual(
+    [readiness.awaited?.detail, readiness.isServer, readiness.listening?.ports],
+    [undefined, true, [web]],
+  );
 });
 
 test('a port for a setup, of a user, or that opens much later is not expected of the successor', async () => {
@@ -126,7 +129,7 @@ test('a port for a setup, of a user, or that opens much later is not expected of
   });
   await run();
   await goTo(800);
-  assert.deepEqual([readiness.listening?.ports, readiness.awaited], [[], undefined]);
+  assert.deepEqual([readiness.listening?.ports, readiness.awaited?.detail], [[], undefined]);
 });
 
 test('a task that listens as before is late soon if clients are sent to another port', async () => {
@@ -141,6 +144,6 @@ test('a first task says why its published port leads nowhere', async () => {
     const { readiness, run, goTo } = start({ published: 80, ports: { 1: [port] } });
     await run();
     await goTo(100);
-    assert.equal(readiness.awaited, reason);
+    assert.equal(readiness.awaited?.detail, reason);
   }
 });

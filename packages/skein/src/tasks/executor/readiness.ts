@@ -1,7 +1,7 @@
 /** Watches the ports of a task's container, and tells when the task is ready (docs/adr/0036-readiness.md). */
 
 import { create } from '@bufbuild/protobuf';
-import { notListeningYet, onlyAtLocalhost } from '../../base/containers/task-waits.ts';
+import type { PlainWait } from '../../base/containers/task-waits.ts';
 import { type Clock, delay } from '../../base/index.ts';
 import { longestReadyMs, skeinLabels } from '../../base/labels/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -67,11 +67,11 @@ export class Readiness {
   /** Why the task is not ready, although its time is over. */
   get lateness(): string | undefined {
     if (!this.#isLate) return undefined;
-    return `${this.#lack()} (the label ${skeinLabels.ready.key} sets how long it may take, and 0 expects no port)`;
+    return `${this.#lack().detail} (the label ${skeinLabels.ready.key} sets how long it may take, and 0 expects no port)`;
   }
 
   /** The port that the task still has to open. */
-  get awaited(): string | undefined {
+  get awaited(): PlainWait | undefined {
     if (this.isPending) return this.#isLate ? undefined : this.#lack();
     const { task, hasHealthCheck, ageMs } = this.#subject;
     const published = targetsOf(task.endpoint?.spec).filter((port) => port.endsWith('/tcp'));
@@ -82,7 +82,7 @@ export class Readiness {
     if (local !== undefined) return this.#lackOf(local);
     if (hasHealthCheck()) return undefined;
     if (ports.length > 0) return this.#lackOf(published[0]);
-    return ageMs() < publishedMs ? notListeningYet : undefined;
+    return ageMs() < publishedMs ? { kind: 'not-listening-yet', detail: 'it does not listen yet' } : undefined;
   }
 
   /** The leader changes the expected ports with the label skein.https. */
@@ -126,7 +126,7 @@ export class Readiness {
       if (isFinal()) return;
       await delay(
         this.#clock,
-        this.#pauseMs(this.awaited === notListeningYet ? lookMs.whileStarting : lookMs.most),
+        this.#pauseMs(this.awaited?.kind === 'not-listening-yet' ? lookMs.whileStarting : lookMs.most),
         signal,
       );
     }
@@ -189,7 +189,7 @@ export class Readiness {
     return required.filter((port) => usual.includes(port) || !this.#subject.isRouter());
   }
 
-  #lack(): string {
+  #lack(): PlainWait {
     const usual = this.#subject.task.expectedPorts?.usual ?? [];
     const [required, ports] = [this.#required(), this.#reachable()];
     const [port] =
@@ -199,12 +199,16 @@ export class Readiness {
     return this.#lackOf(port);
   }
 
-  #lackOf(port: string | undefined): string {
+  #lackOf(port: string | undefined): PlainWait {
     const ports = this.#reachable();
-    if (port === undefined) return 'it does not listen';
-    if (this.#names('loopback').includes(port)) return `it listens on ${port} ${onlyAtLocalhost}`;
-    if (ports.includes(port)) return `it listens on ${port} only at one address, not at 0.0.0.0`;
-    return ports.length > 0 ? `it listens on ${ports.join(', ')}, but not on ${port}` : `it does not listen on ${port}`;
+    const step = (detail: string): PlainWait => ({ kind: 'step', detail });
+    if (port === undefined) return step('it does not listen');
+    if (this.#names('loopback').includes(port))
+      return { kind: 'only-at-localhost', detail: `it listens on ${port} only at localhost, not at 0.0.0.0` };
+    if (ports.includes(port)) return step(`it listens on ${port} only at one address, not at 0.0.0.0`);
+    return step(
+      ports.length > 0 ? `it listens on ${ports.join(', ')}, but not on ${port}` : `it does not listen on ${port}`,
+    );
   }
 
   #names(wanted: OpenPort['reach']): string[] {

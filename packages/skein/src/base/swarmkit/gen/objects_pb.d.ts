@@ -2183,6 +2183,13 @@ export declare type VolumeMove = Message<"docker.swarmkit.v1.VolumeMove"> & {
    * @generated from field: repeated string left_behind = 11;
    */
   leftBehind: string[];
+
+  /**
+   * `error` says what the move waits for, and nothing has failed.
+   *
+   * @generated from field: bool is_waiting = 1060;
+   */
+  isWaiting: boolean;
 };
 
 /**

@@ -1012,6 +1012,13 @@ export declare type TaskStatus = Message<"docker.swarmkit.v1.TaskStatus"> & {
    * @generated from field: google.protobuf.Timestamp applied_at = 8;
    */
   appliedAt?: Timestamp | undefined;
+
+  /**
+   * Skein's own: the reasons that `err` and `message` put into words.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.TaskWait waits = 1060;
+   */
+  waits: TaskWait[];
 };
 
 /**
@@ -1019,6 +1026,70 @@ export declare type TaskStatus = Message<"docker.swarmkit.v1.TaskStatus"> & {
  * Use `create(TaskStatusSchema)` to create a new message.
  */
 export declare const TaskStatusSchema: GenMessage<TaskStatus>;
+
+/**
+ * Skein's own: the stored form of `Wait` in base/containers/task-waits.ts.
+ *
+ * @generated from message docker.swarmkit.v1.TaskWait
+ */
+export declare type TaskWait = Message<"docker.swarmkit.v1.TaskWait"> & {
+  /**
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string detail = 2;
+   */
+  detail: string;
+
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.TaskWait.Refusal refusals = 3;
+   */
+  refusals: TaskWait_Refusal[];
+
+  /**
+   * @generated from field: string service = 4;
+   */
+  service: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.TaskWait.
+ * Use `create(TaskWaitSchema)` to create a new message.
+ */
+export declare const TaskWaitSchema: GenMessage<TaskWait>;
+
+/**
+ * @generated from message docker.swarmkit.v1.TaskWait.Refusal
+ */
+export declare type TaskWait_Refusal = Message<"docker.swarmkit.v1.TaskWait.Refusal"> & {
+  /**
+   * @generated from field: string filter = 1;
+   */
+  filter: string;
+
+  /**
+   * @generated from field: uint32 count = 2;
+   */
+  count: number;
+
+  /**
+   * @generated from field: string subject = 3;
+   */
+  subject: string;
+
+  /**
+   * @generated from field: string detail = 4;
+   */
+  detail: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.TaskWait.Refusal.
+ * Use `create(TaskWait_RefusalSchema)` to create a new message.
+ */
+export declare const TaskWait_RefusalSchema: GenMessage<TaskWait_Refusal>;
 
 /**
  * @generated from message docker.swarmkit.v1.RestartPolicy
@@ -1206,6 +1277,20 @@ export declare type UpdateStatus = Message<"docker.swarmkit.v1.UpdateStatus"> & 
    * @generated from field: bool is_refused = 1000;
    */
   isRefused: boolean;
+
+  /**
+   * Skein's own: why the manager has rolled back by itself.
+   *
+   * @generated from field: string rollback_cause = 1060;
+   */
+  rollbackCause: string;
+
+  /**
+   * Skein's own: the update has ended because a successor could not start, so no failed task tells why.
+   *
+   * @generated from field: bool lacked_successor = 1061;
+   */
+  lackedSuccessor: boolean;
 };
 
 /**

@@ -1,4 +1,5 @@
 /** Says in one line what a move of volumes is doing. */
+import { isMoveWaitInWords } from '../../../base/containers/older-words.ts';
 import type { MoveRound, VolumeMove } from '../../../base/engine-api/index.ts';
 import { humanSize } from '../../output/index.ts';
 
@@ -7,7 +8,7 @@ const logStep = 25;
 
 export function describeMove(move: VolumeMove, isTerminal: boolean): string {
   const { To, Phase, Error: error, Copied, Round: round } = move;
-  if (error.startsWith('waiting for ')) return error;
+  if (move.IsWaiting ?? isMoveWaitInWords(error)) return error;
   if (error && Copied === 0) return `trying again: ${error}`;
   if (Phase === 'installing') return `switching to ${To}`;
   const amount = round ? describeAmount(round, isTerminal) : '';

@@ -1,6 +1,7 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { PortConfig, Service } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { setbackOf } from '../../../base/engine-client/progress.ts';
 import { inOrder } from '../../../base/engine-client/together.ts';
 import { keyForPort, skeinLabels } from '../../../base/labels/index.ts';
 import { naturalOrder } from '../../../base/text/natural-order.ts';
@@ -134,7 +135,7 @@ export const ps = command(
       for (const { ID, Spec, UpdateStatus } of new Map(services.map((each) => [each.ID, each])).values())
         if (
           ids.includes(ID ?? '') &&
-          /before it stopped/.test(UpdateStatus?.Message ?? '') &&
+          setbackOf({ UpdateStatus }).lackedSuccessor &&
           !flags.on('quiet') &&
           !flags.changed('format')
         )

@@ -5,6 +5,7 @@ import type { ClusterFacts, HostFacts } from '../../model/facts.ts';
 import type { Finding } from '../../model/findings.ts';
 import { findingKind } from '../kind.ts';
 import type { View } from '../view.ts';
+import { waitOf } from './task-advice.ts';
 
 const freeShare = 0.1;
 
@@ -35,7 +36,7 @@ function fullNetwork(view: View, network: ClusterFacts['networks'][number]): Fin
   const { addresses, used } = network;
   if (addresses === 0 || addresses - used >= freeShare * addresses) return [];
   const waiting = view.snapshot.cluster?.services.filter(
-    ({ networks, replicas }) => networks.includes(network.id) && replicas?.error.includes('no addresses left'),
+    ({ networks, replicas }) => networks.includes(network.id) && replicas && waitOf(replicas)?.kind === 'no-address',
   );
   return [fewAddresses(network, waiting?.map(({ name }) => name) ?? [])];
 }

@@ -1,5 +1,8 @@
 /** The advice that fits the reason for which a service's tasks fail or wait. */
+
 import { completedText, evidenceIn, memoryLimitIn } from '../../../base/containers/evidence.ts';
+import { waitsInWords } from '../../../base/containers/older-words.ts';
+import { isRefusedBy, type Wait } from '../../../base/containers/task-waits.ts';
 import { shellWord } from '../../../base/text/shell-word.ts';
 import { bytesSize } from '../../../base/text/size.ts';
 import type { ReplicaFacts } from '../../model/facts.ts';
@@ -46,11 +49,13 @@ export function memoryRemedy({ service, name, hostname }: Owner, limit: number):
   return `on ${hostname}: docker update --memory ${mebibytes(raised)} --memory-swap ${mebibytes(2 * raised)} ${name}`;
 }
 
+export const waitOf = ({ wait, error }: ReplicaFacts): Wait | undefined => wait ?? waitsInWords(error)[0];
+
 /** @param hostname of the node on which the task failed. @returns undefined if its error suggests nothing. */
 export function adviceFor(service: string, replicas: ReplicaFacts, hostname: string): Advice | undefined {
   const { error, placement, canRollBack } = replicas;
-  if (placement) return placementAdvice(service, error, placement);
-  if (/^waiting for the (mount|path) /.test(error))
+  if (placement) return placementAdvice(service, waitOf(replicas), placement);
+  if (waitOf(replicas)?.kind === 'mount')
     return { remedy: `on ${hostname}, check the server or the disk of that mount. The tasks start when it answers` };
   const evidence = evidenceIn(error);
   const limit = memoryLimitIn(evidence ?? '');
@@ -165,7 +170,7 @@ function startAdvice(
   return { remedy: `on ${hostname}: docker pull ${shellWord(image)}`, isOfSpec: true };
 }
 
-function placementAdvice(service: string, error: string, facts: PlacementFacts): Advice | undefined {
+function placementAdvice(service: string, wait: Wait | undefined, facts: PlacementFacts): Advice | undefined {
   const { unsatisfied, unavailable, shortage } = facts;
   const [constraint] = unsatisfied;
   if (constraint !== undefined) {
@@ -185,12 +190,12 @@ function placementAdvice(service: string, error: string, facts: PlacementFacts):
       remedy: state === 'down' ? `start ${node} again` : activate,
     };
   }
-  if (shortage && error.includes('insufficient resources')) return shortageAdvice(service, shortage);
-  if (error.includes('max replicas per node'))
+  if (shortage && isRefusedBy(wait, 'resources')) return shortageAdvice(service, shortage);
+  if (isRefusedBy(wait, 'max-replicas'))
     return { remedy: `add a node, or allow more tasks on each: ${update(service, '--replicas-max-per-node 0')}` };
-  if (error.includes('unsupported platform'))
+  if (isRefusedBy(wait, 'platform'))
     return { remedy: `build the image for the nodes' processors; then: ${update(service, '--image IMAGE')}` };
-  if (error.includes('host-mode port already in use'))
+  if (isRefusedBy(wait, 'host-port'))
     return { remedy: `a port of mode host allows one task on each node: add a node, or scale ${service} down` };
   return undefined;
 }

@@ -1,4 +1,5 @@
 import { clone } from '@bufbuild/protobuf';
+import type { PlainWait } from '../../../base/containers/task-waits.ts';
 import { RpcError } from '../../../base/index.ts';
 import { type Network, NetworkSchema, type Node, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
@@ -21,7 +22,7 @@ export class Allocator implements LoopTask {
   readonly #quarantine: Quarantine;
   readonly #options: NetworkAllocationOptions;
   /** Failed allocations of the last run with their reasons, so that each is logged once. BOUNDED by the objects. */
-  #failed: ReadonlyMap<string, string> = new Map();
+  #failed: ReadonlyMap<string, PlainWait> = new Map();
   /**
    * The services and nodes that the next run looks at: those that changed, failed, or keep an address for an awaited task.
    * BOUNDED by the objects.
@@ -42,7 +43,7 @@ export class Allocator implements LoopTask {
 
   run(): number | undefined {
     const { store, clock, logger } = this.#context;
-    const failed = new Map<string, string>();
+    const failed = new Map<string, PlainWait>();
     const isFull = this.#update(store, (tx) => {
       const book = new AddressBook(tx, this.#quarantine);
       this.#networks(tx, failed);
@@ -54,8 +55,8 @@ export class Allocator implements LoopTask {
       this.#isAllDirty = false;
       return tx.isFull;
     });
-    for (const [id, reason] of failed)
-      if (this.#failed.get(id) !== reason) logger.warn({ id }, `cannot allocate: ${reason}`);
+    for (const [id, { detail }] of failed)
+      if (this.#failed.get(id)?.detail !== detail) logger.warn({ id }, `cannot allocate: ${detail}`);
     this.#failed = failed;
     return isFull ? clock.date() : undefined;
   }
@@ -95,7 +96,7 @@ export class Allocator implements LoopTask {
   }
 
   /** @returns the services that stay dirty. */
-  #services(tx: WriteTransaction, failed: Map<string, string>, book: () => AddressBook): Set<string> {
+  #services(tx: WriteTransaction, failed: Map<string, PlainWait>, book: () => AddressBook): Set<string> {
     const left = new Set<string>();
     for (const service of this.#dirtyObjects(tx, 'service')) {
       if (!tx.isFull) attempt(failed, service.id, () => allocateService(tx, service, book));
@@ -105,18 +106,18 @@ export class Allocator implements LoopTask {
   }
 
   /** @returns the nodes that stay dirty. */
-  #nodes(tx: WriteTransaction, failed: Map<string, string>, book: () => AddressBook): Set<string> {
+  #nodes(tx: WriteTransaction, failed: Map<string, PlainWait>, book: () => AddressBook): Set<string> {
     const left = new Set<string>();
     const awaited = awaitedNetworks(tx);
     for (const node of this.#dirtyObjects(tx, 'node')) {
       const result = tx.isFull ? undefined : allocateNode(tx, node, (id) => awaited.has(id), book);
-      if (result?.full) failed.set(node.id, book().describeFull(result.full));
+      if (result?.full) failed.set(node.id, { kind: 'no-address', detail: book().describeFull(result.full) });
       if (!result || result.full || result.lingers) left.add(node.id);
     }
     return left;
   }
 
-  #networks(tx: WriteTransaction, failed: Map<string, string>): void {
+  #networks(tx: WriteTransaction, failed: Map<string, PlainWait>): void {
     for (const network of tx.list('network')) {
       if (network.driverState) continue;
       attempt(failed, network.id, () => {
@@ -127,7 +128,7 @@ export class Allocator implements LoopTask {
     }
   }
 
-  #tasks(tx: WriteTransaction, failed: Map<string, string>, book: () => AddressBook): void {
+  #tasks(tx: WriteTransaction, failed: Map<string, PlainWait>, book: () => AddressBook): void {
     for (const task of tx.unassignedTasks()) {
       if (tx.isFull) return;
       if (stateOf(task) !== TaskState.NEW || !isWanted(task)) continue;
@@ -141,12 +142,15 @@ export class Allocator implements LoopTask {
 }
 
 /** Runs `allocate` and records why it failed. */
-function attempt(failed: Map<string, string>, id: string, allocate: () => void): void {
+function attempt(failed: Map<string, PlainWait>, id: string, allocate: () => void): void {
   try {
     allocate();
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
-    failed.set(id, error.description);
+    failed.set(id, {
+      kind: error.code === 'ResourceExhausted' ? 'no-address' : 'unallocated',
+      detail: error.description,
+    });
   }
 }
 

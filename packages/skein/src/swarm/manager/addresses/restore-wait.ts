@@ -5,9 +5,12 @@
  *
  * `Restore.awaited_node` is set during the wait. A new leader that finds it asks all nodes again.
  */
+
+import { type Wait, waitAmong } from '../../../base/containers/task-waits.ts';
 import type { PresentTasks } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { waitsOf } from '../../../base/swarmkit/waits.ts';
 import type { ReadTransaction, Store, WriteTransaction } from '../../store/index.ts';
 import { Loop, type LoopContext, type LoopTask } from '../model/loop.ts';
 import { changeRestore, restoreIn } from '../model/restore.ts';
@@ -23,7 +26,6 @@ export const restoreWaitMs = {
   longest: 300_000,
 } as const;
 const pollMs = 100;
-const reasonStart = 'the swarm was restored: ';
 
 const awaitedIn = (tx: ReadTransaction): string => restoreIn(tx).awaitedNode;
 const nameOf = ({ id, description }: Node): string => description?.hostname || id;
@@ -38,11 +40,12 @@ export function beginRestoreWait(store: Store, ownNodeId: string): void {
 }
 
 /** @returns why a task may not go to a node yet, or undefined. */
-export function restoreObstacle(tx: ReadTransaction, task: Task): string | undefined {
+export function restoreObstacle(tx: ReadTransaction, task: Task): Wait | undefined {
   const awaited = awaitedIn(tx);
   if (awaited === '' || overlayNetworks(task).length === 0) return undefined;
   const node = tx.get('node', awaited);
-  return `${reasonStart}waiting for node ${node ? nameOf(node) : awaited} to stop newer tasks, which may have the same address`;
+  const detail = `waiting for node ${node ? nameOf(node) : awaited} to stop newer tasks, which may have the same address`;
+  return { kind: 'restore', detail };
 }
 
 /** Hears from the dispatcher which nodes are clear, and ends the wait. */
@@ -134,7 +137,7 @@ export class RestoreWait implements LoopTask, AsyncDisposable {
   /** Tells why a task is withheld, unless it has another remark, such as one about its volume. */
   #explain(tx: WriteTransaction, task: Task | undefined): void {
     if (!task?.status || !isOnNode(task) || tx.isFull) return;
-    if (task.status.err !== '' && !task.status.err.startsWith(reasonStart)) return;
-    explainWait(tx, task, this.#context.clock.date(), (this.withholds(task) && restoreObstacle(tx, task)) || '');
+    if (task.status.err !== '' && !waitAmong(waitsOf(task.status), 'restore')) return;
+    explainWait(tx, task, this.#context.clock.date(), this.withholds(task) ? restoreObstacle(tx, task) : undefined);
   }
 }

@@ -7,7 +7,7 @@ import { nodeName } from '../data/claims.ts';
 import { serviceName } from '../data/data.ts';
 import { nameOfSlot } from '../data/slots.ts';
 import { isReplicated, planMoves, queueOf, storeQueue } from '../goals/rebalance/index.ts';
-import { Simulation } from '../placement/simulation.ts';
+import { DryRun } from '../placement/dry-run.ts';
 import { pausesService } from '../replacement/queue.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
@@ -29,12 +29,12 @@ export function rebalanceControl({
         const named = [...new Set(references.map((reference) => find(tx, 'service', reference)))];
         const isSpared = (service: Service): boolean => named.length === 0 && isSingle(service);
         const services = named.length > 0 ? named : tx.list('service').filter(isReplicated);
-        const simulation = new Simulation(tx, now());
+        const dryRun = new DryRun(tx, now());
         const result: Rebalancing = { Tasks: [], Skipped: [], IsQueued: true };
         const queued: Task[] = [];
         // Spared services come last, so that no real move counts on theirs.
         for (const service of services.toSorted((a, b) => Number(isSpared(a)) - Number(isSpared(b)))) {
-          const { tasks, obstacle } = planMoves(tx, simulation, service);
+          const { tasks, obstacle } = planMoves(tx, dryRun, service);
           const Reason = obstacle ?? (tasks.length > 0 && isSpared(service) ? singleReplica : undefined);
           if (Reason) result.Skipped.push({ Service: serviceName(service), Reason });
           if (Reason || tasks.length === 0) continue;

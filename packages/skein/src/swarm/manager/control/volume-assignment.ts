@@ -193,7 +193,12 @@ function cancelMoves(tx: WriteTransaction, { volume, from, to }: Assignment, gen
       rehomeAll(tx, { volumes: move.volumes, from: move.to, to: move.from, generation }, State.GIVEN_UP);
       if (move.to === from && move.volumes.includes(volume)) holder = move.from;
     }
-    writeMove(tx, { ...move, phase: Phase.FAILED, error: `volume ${volume} was assigned to ${name}` });
+    writeMove(tx, {
+      ...move,
+      phase: Phase.FAILED,
+      isWaiting: false,
+      error: `volume ${volume} was assigned to ${name}`,
+    });
   }
   return holder;
 }

@@ -189,6 +189,7 @@ export class VolumeControl implements VolumeRequests {
         ToID: move.to,
         Phase: phaseNames[move.phase],
         Error: move.error,
+        IsWaiting: move.isWaiting,
         Bytes: Number(move.bytes),
         Copied: this.#options.copied?.(id) ?? 0,
         ...(round && { Round: round }),

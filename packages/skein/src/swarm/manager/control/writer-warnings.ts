@@ -1,4 +1,4 @@
-import { rivalWriterIn } from '../../../base/containers/task-waits.ts';
+/** Tells the user of writers that no file or label allows: in the command that adds one, and in the doctor. */
 import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
@@ -8,7 +8,6 @@ import type { Inventories } from '../data/copies.ts';
 import { dataOf, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../data/data.ts';
 import { placesOf } from '../data/writers/places.ts';
 import {
-  barredBy,
   type Holder,
   holdersOf,
   holds,
@@ -20,8 +19,8 @@ import {
 } from '../data/writers/rivals.ts';
 import { remedyFor, wayToShare } from '../data/writers/rule.ts';
 import { isServing } from '../model/tasks.ts';
+import { answersIn, DryRun } from '../placement/dry-run.ts';
 import { serviceOf, slotsOf } from '../placement/planned.ts';
-import { Simulation } from '../placement/simulation.ts';
 
 export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined): string | undefined {
   const startsFirst = [spec?.update, spec?.rollback].some(
@@ -56,22 +55,15 @@ export function writerWarning(
   inventories: Inventories,
   now: number,
 ): string | undefined {
-  const simulation = new Simulation(tx, now, { services: [service] });
-  const ask = (nodeId: string) => {
-    const inventory = inventories.get(nodeId);
-    return inventory ? { inventory } : { error: 'it does not answer' };
-  };
+  const dryRun = new DryRun(tx, now, { services: [service] });
   const holders = holdersOf(tx);
   for (const slot of addedWriters(tx, service)) {
     const name = slotName(writerOf(slot));
     const rivals = rivalsOf(tx, slot, holders).filter(({ place, nodeId }) => !holds(tx, slot, place, nodeId));
-    const barred = barredBy(tx, slot, rivals);
-    const task = simulation.taskOf(slot);
-    const choice =
-      simulation.place(slot, { ask, hasHeardAll: () => true }, task, barred) ?? simulation.placeExcept(task, barred);
-    if ('isAsking' in choice) return undefined;
-    if ('reason' in choice)
-      return rivalWriterIn(choice.reason) ? `WARNING: ${name} has to wait: ${choice.reason}` : undefined;
+    const choice = dryRun.schedule({ task: dryRun.taskOf(slot), answers: answersIn(inventories) });
+    if ('ask' in choice) return undefined;
+    if ('wait' in choice)
+      return choice.wait.kind === 'second-writer' ? `WARNING: ${name} has to wait: ${choice.wait.detail}` : undefined;
     const nodeId = choice.load.node.id;
     const rival = rivals.find((each) => meets(each, nodeId));
     if (rival)

@@ -1,4 +1,5 @@
 /** Tells whether a slot has to wait because of one of its volumes, whichever node it would get. */
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import { askUser, decision } from './cases.ts';
 import { claimsIn, claimsOn, isCurrent, isLegal, isUnderWay, Kind, movesIn, nodeName, State } from './claims.ts';
@@ -10,9 +11,6 @@ import { ownHome } from './homes.ts';
 import { rollCallObstacle } from './roll-call.ts';
 import { isSlot } from './users.ts';
 
-/** `isDisagreement`: a disk contradicts the store. */
-export type Doubt = { readonly reason: string; readonly isDisagreement?: true };
-
 interface Facts extends Situation, Datum {
   readonly slot: SlotSpec;
   /** The node of the copy that the slot or its writer has used, and the current claims on that copy. */
@@ -20,7 +18,7 @@ interface Facts extends Situation, Datum {
   readonly claims: readonly VolumeClaim[];
 }
 
-export function doubtOf(situation: Situation, slot: SlotSpec): Doubt | undefined {
+export function doubtOf(situation: Situation, slot: SlotSpec): Wait | undefined {
   const { tx, placed } = situation;
   const hosts = hostsOf(tx, slot, placed, situation.inventories);
   return dataOf(tx, slot).flatMap((datum) => {
@@ -31,13 +29,13 @@ export function doubtOf(situation: Situation, slot: SlotSpec): Doubt | undefined
   })[0];
 }
 
-const doubtsOf = decision<Facts, Doubt[]>(
+const doubtsOf = decision<Facts, Wait[]>(
   'May a slot get a task?',
   {
     // Also with `follow`, and if the node is down: a failover would bury the newer copy.
     'its copy is not the newest one': (facts) => {
       const doubt = disagreementOf(facts, facts.claims, facts.home ?? '');
-      return doubt?.fault === 'replaced' && [{ reason: doubt.text, isDisagreement: true }];
+      return doubt?.fault === 'replaced' && [{ kind: 'disagreement', detail: doubt.text }];
     },
     // Another slot's failover to the older copy has given that a later generation, but not this slot's writes.
     'its newer copy has lost its rank': ({ tx, slot, volume, home = '' }) => {
@@ -47,17 +45,17 @@ const doubtsOf = decision<Facts, Doubt[]>(
       const name = nodeName(tx, home);
       const reason = `volume ${volume} on ${name} is not the newest copy: ${newer?.hostname} has a newer one: compare them in "skein volume ls --cluster", and choose with "skein volume assign --from ${name} ${volume} NODE"`;
       return (
-        newer && newer.nodeId !== home && [{ reason: reason + fellowsNote(tx, volume, home), isDisagreement: true }]
+        newer && newer.nodeId !== home && [{ kind: 'disagreement', detail: reason + fellowsNote(tx, volume, home) }]
       );
     },
     'a node has not answered since the restore': ({ tx, kind, volume }) => {
-      const reason = kind === Kind.LOCAL && rollCallObstacle(tx, volume);
-      return reason ? [{ reason }] : false;
+      const detail = kind === Kind.LOCAL && rollCallObstacle(tx, volume);
+      return detail ? [{ kind: 'unclear-copy', detail }] : false;
     },
     // The copy is on neither node meanwhile.
     'the slot is new, and the volume is moving': ({ tx, home, volume }) => {
       const move = !home && movesIn(tx).find((each) => isUnderWay(each) && each.volumes.includes(volume));
-      return move && [{ reason: `volume ${volume} is moving to ${nodeName(tx, move.to)}` }];
+      return move && [{ kind: 'volume-moving', detail: `volume ${volume} is moving to ${nodeName(tx, move.to)}` }];
     },
     'all claims are in legal states': ({ tx, volume }) => claimsIn(tx).ofVolume(volume).every(isLegal) && [],
   },

@@ -1,5 +1,7 @@
 /** Tells a node which copies a task may use, and tells the user if one of them is new. */
+
 import { create } from '@bufbuild/protobuf';
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import { isRetired, lastGeneration, type VolumeIdentity } from '../../../base/containers/volume-identity.ts';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import {
@@ -9,7 +11,6 @@ import {
   type VolumeClaim,
 } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { newVolume } from '../model/tasks.ts';
 import { askUser, decision } from './cases.ts';
 import {
   claimsIn,
@@ -198,13 +199,13 @@ function besideOf({ tx, inventories }: Situation, volume: string, nodeId: string
     .slice(0, namedNodes);
 }
 
-/** @returns '' unless the slot has left data on another node, or gets a new volume beside another of that name. */
+/** @returns undefined unless the slot has left data on another node, or gets a new volume beside another of that name. */
 export function remarkOf(
   { tx, inventories, placed }: Situation,
   slot: SlotSpec,
   nodeId: string,
   expected: readonly ExpectedVolume[],
-): string {
+): Wait | undefined {
   const claims = claimsIn(tx);
   const written = expected.flatMap(({ volume, role }) => (role === Role.READER ? [] : volume));
   const left = claims
@@ -232,5 +233,5 @@ export function remarkOf(
       ),
     ),
   ];
-  return remarks.length > 0 ? newVolume + remarks.join(', ') : '';
+  return remarks.length > 0 ? { kind: 'new-volume', detail: remarks.join(', ') } : undefined;
 }

@@ -3,6 +3,7 @@
  * replacement is a risk: a second copy may write to the same data, or start without it (ADR 0011).
  */
 
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import { rpcInvalid } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
@@ -135,13 +136,14 @@ export function isWrittenOff(tx: ReadTransaction, service: Service | undefined, 
 }
 
 /** @param data such as `volume data`. @returns why a task waits for a writer whose node is down. */
-export function explainLostWriter(tx: ReadTransaction, writer: Task, data: string): string {
+export function explainLostWriter(tx: ReadTransaction, writer: Task, data: string): Wait {
   const witnesses = fenceOf(tx, writer)?.order?.witnesses.map(({ nodeId }) => nodeName(tx, nodeId));
   const byItself = witnesses
     ? `it counts as stopped when ${witnesses.join(' and ')} cannot reach that host for a while. Or, `
     : '';
   const name = slotName({ service: writer.serviceAnnotations?.name ?? '', slot: writer.slot });
-  return `${nodeName(tx, writer.nodeId)} is down, and ${name} may still write to ${data} there: ${byItself}if that host is off, drain or remove it`;
+  const detail = `${nodeName(tx, writer.nodeId)} is down, and ${name} may still write to ${data} there: ${byItself}if that host is off, drain or remove it`;
+  return { kind: 'lost-writer', detail };
 }
 
 function hasMissedHeartbeats(tx: ReadTransaction, { nodeId }: Pick<Task, 'nodeId'>): boolean {

@@ -1,5 +1,5 @@
 /** A *guest* is a job, or a task that only reads a volume or a path. It goes to the data of its *host*. */
-import { dataElsewhere } from '../../../base/containers/task-waits.ts';
+import type { PlainWait } from '../../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isJob, satisfiesPlacement } from '../model/tasks.ts';
@@ -65,16 +65,27 @@ function hostAmong(
   return { volume, nodeIds: holders, origin: 'several' };
 }
 
-export const explainSeveral = (tx: ReadTransaction, { volume, nodeIds }: Omit<Host, 'origin'>): string =>
-  `${describeVolume(volume)} has different files on ${nodeList(tx, nodeIds)}${dataElsewhere}: choose one node with the constraint node.hostname==NAME, or run the service on each with a global mode`;
+const missesData = (where: string, remedy: string): PlainWait => ({
+  kind: 'data-elsewhere',
+  detail: `${where}, so the task would miss data: ${remedy}`,
+});
+
+export const explainSeveral = (tx: ReadTransaction, { volume, nodeIds }: Omit<Host, 'origin'>): PlainWait =>
+  missesData(
+    `${describeVolume(volume)} has different files on ${nodeList(tx, nodeIds)}`,
+    'choose one node with the constraint node.hostname==NAME, or run the service on each with a global mode',
+  );
 
 /** @returns why a guest cannot go to its host, whatever the state of the nodes is. */
-export function obstacleOfHost(tx: ReadTransaction, { spec }: SlotSpec, host: Host): string | undefined {
+export function obstacleOfHost(tx: ReadTransaction, { spec }: SlotSpec, host: Host): PlainWait | undefined {
   if (host.origin === 'several') return explainSeveral(tx, host);
   const nodes = host.nodeIds.map((id) => tx.get('node', id));
   if (nodes.some((node) => !node || satisfiesPlacement(node, spec))) return undefined;
   const move = isPath(host.volume) ? '' : `, or move the data with "skein volume move ${host.volume} NODE"`;
-  return `${describeVolume(host.volume)} is on ${nodeList(tx, host.nodeIds)}${dataElsewhere}: change its constraints (${spec?.placement?.constraints.join(', ')})${move}`;
+  return missesData(
+    `${describeVolume(host.volume)} is on ${nodeList(tx, host.nodeIds)}`,
+    `change its constraints (${spec?.placement?.constraints.join(', ')})${move}`,
+  );
 }
 
 /** A path is meant as each host's own. @returns the first volume whose data is only on other nodes. */
@@ -96,11 +107,14 @@ export const skipsNode = (tx: ReadTransaction, service: Service, nodeId: string)
   tx.list('node').some((node) => satisfiesPlacement(node, service.spec?.task) && !absentOn(tx, service, node.id));
 
 /** A service keeps the nodes on which it has run. @returns why a task of a global mode waits on its node. */
-export function globalObstacle(tx: ReadTransaction, { serviceId, nodeId }: Task): string | undefined {
+export function globalObstacle(tx: ReadTransaction, { serviceId, nodeId }: Task): PlainWait | undefined {
   const service = tx.get('service', serviceId);
   const absent = service && absentOn(tx, service, nodeId);
   if (!absent) return undefined;
   if (!isJob(service) && tx.tasksByNode(nodeId).some((task) => task.serviceId === serviceId && hasRun(task)))
     return undefined;
-  return `volume ${absent.volume} is on ${nodeList(tx, absent.nodeIds)}${dataElsewhere}: constrain the service to those nodes, use shared storage, or accept an empty volume with the label skein.volumes=follow`;
+  return missesData(
+    `volume ${absent.volume} is on ${nodeList(tx, absent.nodeIds)}`,
+    'constrain the service to those nodes, use shared storage, or accept an empty volume with the label skein.volumes=follow',
+  );
 }

@@ -1,4 +1,5 @@
 /** Finds the nodes that have a slot's data. */
+import type { PlainWait } from '../../../base/containers/task-waits.ts';
 import { stackLabel } from '../../../base/policy/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
@@ -222,7 +223,7 @@ export const commonNodes = ([first, ...rest]: readonly Home[]): string[] =>
   first?.nodeIds.filter((nodeId) => rest.every(({ nodeIds }) => nodeIds.includes(nodeId))) ?? [];
 
 /** @returns why the homes lead to no node, whatever the state of the nodes is. */
-export function conflictOf(tx: ReadTransaction, { service }: SlotSpec, homes: readonly Home[]): string | undefined {
+export function conflictOf(tx: ReadTransaction, { service }: SlotSpec, homes: readonly Home[]): PlainWait | undefined {
   const several = homes.find(({ origin }) => origin === 'several');
   if (several) return explainSeveral(tx, several);
   const common = commonNodes(homes);
@@ -231,7 +232,7 @@ export function conflictOf(tx: ReadTransaction, { service }: SlotSpec, homes: re
     const remedy = homes.every(({ volume }) => isPath(volume))
       ? 'copying the files and "skein volume assign PATH NODE"'
       : '"skein volume move VOLUME NODE"';
-    return `${places.join(' and ')}: bring them together with ${remedy}`;
+    return { kind: 'unclear-copy', detail: `${places.join(' and ')}: bring them together with ${remedy}` };
   }
   const doubtful = homes.find(
     ({ origin, volume }) => !isPath(volume) && (origin === 'found' || (origin === 'known' && !shares(service))),
@@ -240,7 +241,8 @@ export function conflictOf(tx: ReadTransaction, { service }: SlotSpec, homes: re
   const isSpread = !shares(service) && fellowWriters(tx, service, doubtful?.volume ?? '').length === 0;
   const copies = isSpread && mode?.case === 'replicated' ? Number(mode.value.replicas) : 1;
   if (!doubtful || common.length <= copies) return undefined;
-  return `volume ${doubtful.volume} has different copies on ${nodeList(tx, common)}: choose one with "skein volume assign ${doubtful.volume} NODE"`;
+  const detail = `volume ${doubtful.volume} has different copies on ${nodeList(tx, common)}: choose one with "skein volume assign ${doubtful.volume} NODE"`;
+  return { kind: 'unclear-copy', detail };
 }
 
 /** @param why the state of the node, such as `is drained`. @returns the text for a task that waits. */

@@ -48,12 +48,17 @@ export class Survey implements Disposable {
   }
 
   /** @param since of `clock.elapsed`. @returns undefined until the node has answered a question that was asked after that. */
-  read(nodeId: string, since: number): Answer | undefined {
+  answerOf(nodeId: string, since: number): Answer | undefined {
     const last = this.#answers.get(nodeId);
-    const isFresh = last !== undefined && last.askedAt >= since && last.basis === this.#basis(nodeId);
-    const mayRetry = isFresh && 'error' in last.answer && this.#context.clock.elapsed() - last.answeredAt >= retryMs;
-    if ((!isFresh || mayRetry) && !this.#asking.has(nodeId)) this.refresh(nodeId);
-    return isFresh ? last.answer : undefined;
+    return last && last.askedAt >= since && last.basis === this.#basis(nodeId) ? last.answer : undefined;
+  }
+
+  /** Like `answerOf`, and asks the node if it has not answered. */
+  read(nodeId: string, since: number): Answer | undefined {
+    const answer = this.answerOf(nodeId, since);
+    const ageMs = this.#context.clock.elapsed() - (this.#answers.get(nodeId)?.answeredAt ?? 0);
+    if ((!answer || ('error' in answer && ageMs >= retryMs)) && !this.#asking.has(nodeId)) this.refresh(nodeId);
+    return answer;
   }
 
   /** @returns the plugin that has a global volume of this name, by the nodes' last answers. */
@@ -65,12 +70,10 @@ export class Survey implements Disposable {
     return undefined;
   }
 
-  /** A new leader's store may be a restored one. @returns whether the nodes have had their chance to contradict it. */
-  hasHeardAll(nodes: readonly Node[]): boolean {
-    if (this.#context.clock.elapsed() - this.#begunAt > firstAnswersMs) return true;
-    const unheard = nodes.filter((node) => canBeAsked(node) && !this.#seen.has(node.id));
-    for (const { id } of unheard) this.read(id, this.#begunAt);
-    return unheard.length === 0;
+  /** A new leader's store may be a restored one. @returns the nodes that have not had their chance to contradict it. */
+  unheard(nodes: readonly Node[]): string[] {
+    if (this.#context.clock.elapsed() - this.#begunAt > firstAnswersMs) return [];
+    return nodes.flatMap((node) => (canBeAsked(node) && !this.#seen.has(node.id) ? node.id : []));
   }
 
   refresh(nodeId: string): void {

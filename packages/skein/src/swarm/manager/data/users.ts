@@ -1,4 +1,5 @@
 /** The slots that use the copies of a volume, and the copies that a slot has to leave to them. */
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import type { ExpectedVolume, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../model/tasks.ts';
@@ -37,7 +38,7 @@ export function otherWriters(
   slot: SlotSpec,
   inventories: Inventories,
   placed: PlacedWith,
-): Map<string, string> {
+): Map<string, Wait> {
   const written = dataOf(tx, slot).filter(({ kind, role }) => role === Role.WRITER && kind === Kind.LOCAL);
   return new Map(
     written.flatMap(({ volume }) => {

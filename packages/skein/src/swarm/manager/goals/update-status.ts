@@ -2,7 +2,6 @@ import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { continuesLabel, deploymentLabel } from '../../../base/containers/compose-labels.ts';
 import { completedText } from '../../../base/containers/evidence.ts';
-import { rolledBack } from '../../../base/containers/update-messages.ts';
 import { addressOf } from '../../../base/labels/index.ts';
 import { stackLabel } from '../../../base/policy/index.ts';
 import { type Service, ServiceSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
@@ -10,8 +9,10 @@ import {
   UpdateConfig_FailureAction as FailureAction,
   UpdateStatus_UpdateState as State,
   TaskState,
+  type UpdateStatus,
   UpdateStatusSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
+import { setbackOf } from '../../../base/swarmkit/waits.ts';
 import { allPorts, lacksFailureAction } from '../../spec/index.ts';
 import type { WriteTransaction } from '../../store/index.ts';
 import { serviceName } from '../data/data.ts';
@@ -28,7 +29,7 @@ export function actOnFailure(tx: WriteTransaction, service: Service, task: Task,
   if (failureActionOf(tx, service) === FailureAction.CONTINUE) return false;
   if (directionOf(service) === 'rollback')
     setUpdateStatus(tx, service.id, State.ROLLBACK_PAUSED, `rollback paused ${cause()}`, now);
-  else if (rollsBack(tx, service)) rollBack(tx, service.id, cause());
+  else if (rollsBack(tx, service)) rollBack(tx, service.id, cause(), false);
   else setUpdateStatus(tx, service.id, State.PAUSED, `update paused ${cause(wayBack(service))}`, now);
   return true;
 }
@@ -47,14 +48,16 @@ export function refuse(tx: WriteTransaction, service: Service, reason: string, h
   const cause = `before it stopped ${hasBegun ? 'another' : 'a'} task: ${reason}`;
   // The version that works still runs everywhere. With the spec that was asked for, a new login suffices to go on.
   const keepsSpec = !hasBegun && lacksFailureAction(service.spec?.update) && !changesEntrances(service);
+  const refused = { isRefused: true, lackedSuccessor: true };
   if (directionOf(service) === 'rollback')
-    setUpdateStatus(tx, service.id, State.ROLLBACK_PAUSED, `rollback paused ${cause}`, now, true);
+    setUpdateStatus(tx, service.id, State.ROLLBACK_PAUSED, `rollback paused ${cause}`, now, refused);
   else if (keepsSpec || !rollsBack(tx, service))
-    setUpdateStatus(tx, service.id, State.PAUSED, `update paused ${cause}`, now, true);
+    setUpdateStatus(tx, service.id, State.PAUSED, `update paused ${cause}`, now, refused);
   else {
-    rollBack(tx, service.id, cause);
+    const rollbackCause = rollBack(tx, service.id, cause, true);
     // With no task to replace, the rollback would complete at once, and clients would exit with 0 and without the cause.
-    if (!hasBegun) setUpdateStatus(tx, service.id, State.ROLLBACK_PAUSED, `${rolledBack} ${cause}`, now, true);
+    if (!hasBegun)
+      setUpdateStatus(tx, service.id, State.ROLLBACK_PAUSED, rollbackCause, now, { ...refused, rollbackCause });
   }
 }
 
@@ -69,19 +72,21 @@ function changesEntrances({ spec, previousSpec }: Service): boolean {
 
 /** A client that asks only now still learns why an update was rolled back. */
 export function complete(tx: WriteTransaction, service: Service, now: number): void {
-  const { message = '' } = service.updateStatus ?? {};
-  const cause = message.startsWith(rolledBack) ? `: ${message}` : '';
+  const setback = setbackOf(service.updateStatus);
+  const cause = setback.rollbackCause && `: ${setback.rollbackCause}`;
   if (directionOf(service) === 'update') setUpdateStatus(tx, service.id, State.COMPLETED, 'update completed', now);
-  else setUpdateStatus(tx, service.id, State.ROLLBACK_COMPLETED, `rollback completed${cause}`, now);
+  else
+    setUpdateStatus(tx, service.id, State.ROLLBACK_COMPLETED, `rollback completed${cause}`, now, cause ? setback : {});
 }
 
 const rollsBack = (tx: WriteTransaction, service: Service): boolean =>
   service.previousSpec !== undefined && failureActionOf(tx, service) === FailureAction.ROLLBACK;
 
-/** Restores the previous spec. */
-function rollBack(tx: WriteTransaction, id: string, cause: string): void {
+/** Restores the previous spec. @returns the message. */
+function rollBack(tx: WriteTransaction, id: string, cause: string, lackedSuccessor: boolean): string {
+  const message = `update rolled back ${cause}`;
   const stored = tx.get('service', id);
-  if (!stored?.previousSpec) return;
+  if (!stored?.previousSpec) return message;
   const service = clone(ServiceSchema, stored);
   service.spec = service.previousSpec;
   service.specVersion = service.previousSpecVersion;
@@ -89,9 +94,14 @@ function rollBack(tx: WriteTransaction, id: string, cause: string): void {
   service.previousSpec = undefined;
   service.previousSpecVersion = undefined;
   service.updateStatus ??= create(UpdateStatusSchema);
-  service.updateStatus.state = State.ROLLBACK_STARTED;
-  service.updateStatus.message = `${rolledBack} ${cause}`;
+  Object.assign(service.updateStatus, {
+    state: State.ROLLBACK_STARTED,
+    message,
+    rollbackCause: message,
+    lackedSuccessor,
+  });
   tx.update('service', service);
+  return message;
 }
 
 /** The failed update stays its stack's latest deployment. Otherwise `stack rollback` would undo the one before it. */
@@ -115,15 +125,13 @@ export function setUpdateStatus(
   state: State,
   message: string,
   now: number,
-  isRefused = false,
+  { isRefused = false, rollbackCause = '', lackedSuccessor = false }: Partial<UpdateStatus> = {},
 ): void {
   const stored = tx.get('service', id);
   if (!stored) return;
   const service = clone(ServiceSchema, stored);
   service.updateStatus ??= create(UpdateStatusSchema);
-  service.updateStatus.state = state;
-  service.updateStatus.message = message;
-  service.updateStatus.isRefused = isRefused;
+  Object.assign(service.updateStatus, { state, message, isRefused, rollbackCause, lackedSuccessor });
   if (state === State.UPDATING) service.updateStatus.startedAt = timestampFromMs(now);
   if (state === State.COMPLETED || state === State.ROLLBACK_COMPLETED)
     service.updateStatus.completedAt = timestampFromMs(now);

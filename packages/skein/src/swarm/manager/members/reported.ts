@@ -15,6 +15,7 @@ import {
   type Unfitness,
   UnfitnessSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
+import { currentWaits } from '../../../base/swarmkit/waits.ts';
 import { withoutPasswords } from '../../../base/text/excerpt.ts';
 import { keyBytes } from './wireguard.ts';
 
@@ -46,6 +47,7 @@ export function checkedStatus(status: TaskStatus, now: number): TaskStatus {
   // The error of a start may repeat the command, also on a dockerd.
   status.err = withoutPasswords(status.err.slice(0, maxTextLength));
   status.message = status.message.slice(0, maxTextLength);
+  status.waits = currentWaits(status);
   if (toBinary(TaskStatusSchema, status).length > maxStatusBytes) {
     throw rpcInvalid(`task status is larger than ${maxStatusBytes} bytes`);
   }

@@ -1,5 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { durationMs, timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
+import { type Wait, wordsFor } from '../../../base/containers/task-waits.ts';
 import { newObjectId } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
 import { type Cluster, type Node, type Service, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
@@ -19,8 +20,10 @@ import {
   NodeStatus_State,
   PlacementSchema,
   TaskState,
+  TaskStatusSchema,
   UpdateStatus_UpdateState as UpdateState,
 } from '../../../base/swarmkit/gen/types_pb.js';
+import { storedWaits } from '../../../base/swarmkit/waits.ts';
 import { parseConstraints, satisfiesConstraints } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { comparableSpec } from './comparable-spec.ts';
@@ -88,18 +91,9 @@ export function releaseTask(tx: WriteTransaction, id: string): void {
   tx.update('task', task);
 }
 
-/**
- * Begins the remark of a task that runs, but not on the node that should have it. The remark stays in the task's status
- * while its node reports no error.
- */
-export const fewerNodes = 'spread over fewer nodes: ';
-/** Begins the same kind of remark, of a task that has left its data behind. */
-export const newVolume = 'runs on a new volume: ';
-
 /** Sets a state that the manager decides: NEW, PENDING, ASSIGNED or ORPHANED. */
-export function setStatus(task: Task, now: number, state: TaskState, message: string, err = ''): void {
-  const status = create(TaskSchema, { status: { timestamp: timestampFromMs(now), state, message, err } }).status;
-  if (status) task.status = status;
+export function setStatus(task: Task, now: number, state: TaskState, message: string, remark?: Wait): void {
+  task.status = create(TaskStatusSchema, { timestamp: timestampFromMs(now), state, message, ...explained(remark) });
 }
 
 export interface NewTask {
@@ -262,14 +256,13 @@ function attachedNetworks({ networks }: Task): NetworkAttachmentConfig[] {
   );
 }
 
+const explained = (wait: Wait | undefined) => ({ err: wait ? wordsFor(wait) : '', waits: storedWaits(wait) });
+
 /** Tells users in the task's status why it waits. The same reason is not written again. */
-export function explainWait(tx: WriteTransaction, stored: Task, now: number, reason: string): void {
-  if (stored.status?.err === reason) return;
-  const task = clone(TaskSchema, stored);
-  if (!task.status) return;
-  task.status.timestamp = timestampFromMs(now);
-  task.status.err = reason;
-  tx.update('task', task);
+export function explainWait(tx: WriteTransaction, task: Task, now: number, wait: Wait | undefined): void {
+  const [{ status }, reason] = [task, explained(wait)];
+  if (!status || (status.err === reason.err && status.waits[0]?.kind === wait?.kind)) return;
+  tx.update('task', { ...task, status: { ...status, ...reason, timestamp: timestampFromMs(now) } });
 }
 
 /** @returns whether the task has been given to a node, and has not ended. */

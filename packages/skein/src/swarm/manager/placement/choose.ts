@@ -1,18 +1,16 @@
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { spreadValue } from '../../spec/index.ts';
-import { fewerNodes, isOnNode, isWanted } from '../model/tasks.ts';
-import { addressFilter, type Filter, type FilterContext, filters, fullNetwork } from './filters.ts';
+import { isOnNode, isWanted } from '../model/tasks.ts';
+import { addressFilter, type Filter, type FilterContext, filters, fullNetwork, refusalBy } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';
 
 /** A node with this many recent failures of a service gets its tasks last (swarmkit manager/scheduler: maxFailures). */
 const maxRecentFailures = 5;
 
-/**
- * The chosen node, and a remark if a network had no address left for a less busy one. Or why there is none:
- * `no suitable node (…)`.
- */
-export type Choice = { readonly load: NodeLoad; readonly remark: string } | { readonly reason: string };
+/** The chosen node, with a remark if a network had no address left for a less busy one. Or why there is none. */
+export type Choice = { readonly load: NodeLoad; readonly remark?: Wait | undefined } | { readonly wait: Wait };
 
 /**
  * Chooses a node for a task. Among nodes that pass all filters and are spread by the placement preferences, it takes
@@ -24,11 +22,11 @@ export function chooseNode(task: Task, candidates: readonly NodeLoad[], context:
   const isSuitable = (load: NodeLoad): boolean => refusal(load) === undefined;
   const prepared = task.preparedNode ? candidates.find(({ node }) => node.id === task.preparedNode) : undefined;
   if (prepared && failuresOn(prepared, task) === 0) {
-    if (isSuitable(prepared)) return { load: prepared, remark: '' };
+    if (isSuitable(prepared)) return { load: prepared };
     // A held task cannot start before its predecessor has stopped, so it loses no time by waiting for that one's port.
     const leaving = context.tx.tasksByNode(task.preparedNode).filter((other) => isOnNode(other) && !isWanted(other));
     if (task.desiredState === TaskState.READY && prepared.without(leaving, () => isSuitable(prepared)))
-      return { reason: explain(new Map([[refusal(prepared), [prepared]]])) };
+      return { wait: explain(new Map([[refusal(prepared), [prepared]]])) };
   }
   // Filters cost much more than comparisons, so they only run for a node that would be the best so far.
   let best: NodeLoad | undefined;
@@ -36,20 +34,20 @@ export function chooseNode(task: Task, candidates: readonly NodeLoad[], context:
     ? spread(task, candidates.filter(isSuitable))
     : candidates)
     if ((!best || compare(task, best, load) > 0) && isSuitable(load)) best = load;
-  if (!best) return { reason: explain(Map.groupBy(candidates, refusal)) };
+  if (!best) return { wait: explain(Map.groupBy(candidates, refusal)) };
   const fewest = best.tasksOf(task.serviceId);
   const better = candidates.find((load) => load.tasksOf(task.serviceId) < fewest && refusal(load) === addressFilter);
   const full = better && fullNetwork(task, better, context);
-  return { load: best, remark: full ? `${fewerNodes}${context.book().describeFull(full)}` : '' };
+  const detail = full && context.book?.describeFull(full);
+  return { load: best, remark: detail ? { kind: 'fewer-nodes', detail } : undefined };
 }
 
-/** @returns the filters' explanations. The filter that rejected the most nodes comes first. */
-function explain(refused: ReadonlyMap<Filter | undefined, readonly NodeLoad[]>): string {
-  const explanations = filters
-    .map((filter) => ({ loads: refused.get(filter) ?? [], filter }))
-    .sort((a, b) => b.loads.length - a.loads.length)
-    .flatMap(({ loads, filter }) => (loads[0] ? filter.explain(loads.length, loads[0].node) : []));
-  return explanations.length > 0 ? `no suitable node (${explanations.join('; ')})` : 'no suitable node';
+function explain(refused: ReadonlyMap<Filter | undefined, readonly NodeLoad[]>): Wait {
+  const refusals = filters.flatMap((filter) => {
+    const loads = refused.get(filter);
+    return loads?.[0] ? refusalBy(filter, loads.length, loads[0].node) : [];
+  });
+  return { kind: 'no-node', refusals: refusals.sort((a, b) => b.count - a.count) };
 }
 
 /** Applies the placement preferences in order. Each keeps the nodes whose value has the fewest tasks of the service. */
@@ -89,12 +87,12 @@ const moreFirst = (a: bigint, b: bigint): number => Number(a < b) - Number(a > b
 export function chooseExcept(
   task: Task,
   candidates: readonly NodeLoad[],
-  barred: ReadonlyMap<string, string>,
+  barred: ReadonlyMap<string, Wait>,
   context: FilterContext,
 ): Choice {
   const open = barred.size === 0 ? candidates : candidates.filter(({ node }) => !barred.has(node.id));
   const choice = chooseNode(task, open, context);
   if ('load' in choice || open === candidates) return choice;
   const refused = chooseNode(task, candidates, context);
-  return 'load' in refused ? { reason: barred.get(refused.load.node.id) ?? choice.reason } : refused;
+  return 'load' in refused ? { wait: barred.get(refused.load.node.id) ?? choice.wait } : refused;
 }

@@ -1,3 +1,4 @@
+import type { Refusal } from '../../../base/containers/task-waits.ts';
 import {
   allowDevices,
   allowPrivileges,
@@ -24,46 +25,49 @@ import { genericAmounts, type NodeLoad } from './node-load.ts';
 /** The data that filters can use besides the node. */
 export interface FilterContext {
   readonly tx: ReadTransaction;
-  readonly book: () => AddressBook;
+  readonly book?: AddressBook | undefined;
 }
 
 /** A condition that a node must meet to get a task. */
 export interface Filter {
+  readonly name: Refusal['filter'];
   passes(task: Task, load: NodeLoad, context: FilterContext): boolean;
-  /** @returns swarmkit's message for `count` rejected nodes. @param example one of them. */
-  explain(count: number, example: Node): string;
+  /** @param example one of the rejected nodes. */
+  about?(example: Node): Pick<Refusal, 'subject' | 'detail'>;
 }
 
-const nodes = (count: number) => (count === 1 ? '1 node' : `${count} nodes`);
+export const refusalBy = (filter: Filter, count: number, example: Node): Refusal => ({
+  filter: filter.name,
+  count,
+  ...filter.about?.(example),
+});
 
 /** Availability is about the tasks of services. A node's own containers attach to networks regardless. */
 export const availableFilter: Filter = {
+  name: 'availability',
   passes: (task, { node }) =>
     node.status?.state === NodeStatus_State.READY &&
     !isRestarting(node) &&
     (isAttachment(task) ||
       ((node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE && !node.status.vacatedUntilMs)),
-  explain: (count) => `${nodes(count)} not available for new tasks`,
 };
 
 /** Not in swarmkit. */
 export const addressFilter: Filter = {
+  name: 'address',
   passes: (task, load, context) => fullNetwork(task, load, context) === undefined,
-  explain: (count) => `no address left for the load balancer of ${nodes(count)}`,
 };
 
 /** Not in swarmkit. */
 export const fitFilter: Filter = {
+  name: 'fitness',
   passes: (task, { node }) => isAttachment(task) || node.status?.unfit === undefined,
-  explain: (count, { description, status }) =>
-    count === 1
-      ? `${description?.hostname} cannot start tasks: ${status?.unfit?.subject}`
-      : `${count} nodes cannot start tasks, such as ${description?.hostname}: ${status?.unfit?.subject}`,
+  about: ({ description, status }) => ({ subject: description?.hostname ?? '', detail: status?.unfit?.subject ?? '' }),
 };
 
 export const hostPortFilter: Filter = {
+  name: 'host-port',
   passes: (task, load) => load.hasPortsFor(task),
-  explain: (count) => `host-mode port already in use on ${nodes(count)}`,
 };
 
 /** Not in swarmkit. */
@@ -73,6 +77,8 @@ function accessFilter(
   allows: (plugins: readonly PluginDescription[], access: HostAccess) => boolean,
 ): Filter {
   return {
+    name: 'access',
+    about: () => ({ subject: setting, detail: remedy }),
     passes: ({ spec }, { node }) => {
       try {
         const labels = spec?.runtime.case === 'container' ? spec.runtime.value.labels : {};
@@ -82,25 +88,22 @@ function accessFilter(
         return true;
       }
     },
-    explain: (count) => `${setting} is not allowed on ${nodes(count)}: ${remedy}`,
   };
 }
 
 /** The filters in the order in which they apply (swarmkit manager/scheduler/{pipeline,filter}.go). */
 export const filters: readonly Filter[] = [
   availableFilter,
-  { passes: hasResources, explain: (count) => `insufficient resources on ${nodes(count)}` },
-  { passes: hasPlugins, explain: (count) => `missing plugin on ${nodes(count)}` },
-  {
-    passes: (task, { node }) => satisfiesPlacement(node, task.spec),
-    explain: (count) => `scheduling constraints not satisfied on ${nodes(count)}`,
-  },
-  { passes: hasPlatform, explain: (count) => `unsupported platform on ${nodes(count)}` },
+  { name: 'resources', passes: hasResources },
+  { name: 'plugin', passes: hasPlugins },
+  { name: 'constraints', passes: (task, { node }) => satisfiesPlacement(node, task.spec) },
+  { name: 'platform', passes: hasPlatform },
   // Not in swarmkit.
   ...needs.map(
     (need): Filter => ({
+      name: 'feature',
+      about: () => ({ subject: need.setting, detail: need.remedy }),
       passes: (task, { node }, { tx }) => meetsNeed(tx, task, node, need),
-      explain: (count) => `${need.setting} is not available on ${nodes(count)}: ${need.remedy}`,
     }),
   ),
   accessFilter(
@@ -116,21 +119,21 @@ export const filters: readonly Filter[] = [
   ),
   hostPortFilter,
   {
+    name: 'max-replicas',
     passes: (task, load) => {
       const limit = task.spec?.placement?.maxReplicas ?? 0n;
       // Differs from swarmkit, where a start-first update of a service that fills its nodes never begins.
       return limit === 0n || BigInt(load.tasksOf(task.serviceId) - load.tasksInSlotOf(task)) < limit;
     },
-    explain: () => 'max replicas per node limit exceed',
   },
   addressFilter,
   {
+    name: 'subnet',
     // Not in swarmkit: a dockerd does not learn about subnets that were added after its first task on the network.
     passes: (task, { node }) =>
       task.networks.every(
         ({ network, addresses }) => !network || addresses.every((address) => knowsSubnet(node, network.id, address)),
       ),
-    explain: (count) => `a network has grown since ${nodes(count)} joined it`,
   },
   // Last, so that only nodes are named that would get the task otherwise.
   fitFilter,
@@ -138,14 +141,7 @@ export const filters: readonly Filter[] = [
 
 /** @returns whether the node passes the filters that do not depend on the moment: its session, and free addresses. */
 export function mayEverRun(tx: ReadTransaction, task: Task, load: NodeLoad): boolean {
-  const context = { tx, book: noBook };
-  return filters.every(
-    (each) => each === availableFilter || each === addressFilter || each.passes(task, load, context),
-  );
-}
-
-export function noBook(): never {
-  throw new Error('this question is not about addresses');
+  return filters.every((each) => each === availableFilter || each.passes(task, load, { tx }));
 }
 
 /**
@@ -158,7 +154,7 @@ export function fullNetwork(task: Task, { node }: NodeLoad, { tx, book }: Filter
       .filter(({ id }) => !attachedNetworks(node).has(id))
       // It may have grown since the task was allocated.
       .map((network) => tx.get('network', network.id) ?? network)
-      .find((network) => book().free(network) <= 0n)
+      .find((network) => book && book.free(network) <= 0n)
   );
 }
 

@@ -1,10 +1,11 @@
 /** Explains why a task does not go to the node that has its data. */
+import { wordsForRefusals } from '../../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { mayLeaveDownNode } from '../data/failover.ts';
 import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
-import { availableFilter, type FilterContext, filters, fitFilter } from './filters.ts';
+import { availableFilter, type FilterContext, filters, fitFilter, refusalBy } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';
 
 /** @returns why the node of a task's data does not take it, and whether that ends by itself. */
@@ -13,7 +14,7 @@ export function obstacleOn(
   task: Task,
   service: Service,
   load: NodeLoad | undefined,
-): { why: string; isBrief: boolean; predecessor?: Task } {
+): { why: string; isBrief: boolean; isFull?: true; predecessor?: Task | undefined } {
   const { tx } = context;
   if (!load) return { why: 'was removed from the swarm', isBrief: false };
   const { node } = load;
@@ -30,7 +31,8 @@ export function obstacleOn(
   const refusal = load.without(leaving, () =>
     filters.find((filter) => filter !== availableFilter && filter !== fitFilter && !filter.passes(task, load, context)),
   );
-  if (refusal) return { why: `cannot run the task (${refusal.explain(1, node)})`, isBrief: false };
+  if (refusal)
+    return { why: `cannot run the task (${wordsForRefusals([refusalBy(refusal, 1, node)])})`, isBrief: false };
   if (isDown)
     return {
       why: node.status?.hostAnswers ? 'answers, but its daemon does not' : 'is down',
@@ -40,5 +42,5 @@ export function obstacleOn(
   // An unfit node may recover within seconds, so the task stays with its data.
   if (node.status?.unfit) return { why: `cannot start tasks: ${node.status.unfit.subject}`, isBrief: true };
   const predecessor = leaving.find((other) => isWanted(other) && isOutdated(tx, service, other));
-  return { why: 'has room when another task has stopped', isBrief: true, ...(predecessor && { predecessor }) };
+  return { why: 'has room when another task has stopped', isBrief: true, isFull: true, predecessor };
 }

@@ -1,21 +1,28 @@
 /** Keeps a task back until the last writer of its data has stopped. A node knows that only of its own plain volumes. */
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import type { ReadTransaction } from '../../store/index.ts';
 import { describeVolume, nodeName, slotName } from '../data/claims.ts';
 import { type SlotSpec, serviceName, slotSpecOf } from '../data/data.ts';
 import { explainLostWriter, hasStoppedWriting } from '../data/failover.ts';
 import { type DataPlace, overlaps, placesOf } from '../data/writers/places.ts';
 import { conflictOf, holds, isExclusive, writesAlone } from '../data/writers/rivals.ts';
-import { isOnNode, isOutdated, isWanted, setDesiredState } from '../model/tasks.ts';
+import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
 
-/** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
-export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string): string | undefined {
+/** A writer in the task's way. `stopFirst` has it if it is the task's predecessor. */
+export interface LastWriter {
+  readonly wait: Wait;
+  readonly stopFirst: readonly Task[];
+}
+
+/** Call it when a node could take the task. @param stopping a predecessor that has to stop anyway. */
+export function lastWriterOn(tx: ReadTransaction, task: Task, nodeId: string, stopping?: Task): LastWriter | undefined {
   const slot = slotSpecOf(tx, task);
   if (!slot) return undefined;
   // A node never starts a task beside a stopping one of its slot, and prepares it meanwhile.
   const isHeldBackByNode = (other: Task): boolean =>
-    isSameSlot(slot, other) && !isWanted(other) && other.nodeId === nodeId;
+    isSameSlot(slot, other) && (!isWanted(other) || other.id === stopping?.id) && other.nodeId === nodeId;
   // `PluginPlacement` waits for the unmounting of a global plugin's volume.
   for (const place of placesOf(tx, slot).filter(({ reach }) => reach !== 'plugin')) {
     const near = place.reach === 'node' ? tx.tasksByNode(nodeId) : tx.list('task');
@@ -28,11 +35,13 @@ export function awaitLastWriter(tx: WriteTransaction, task: Task, nodeId: string
     // A rollback keeps the task that runs, and removes this one.
     const isUndone = isOutdated(tx, slot.service, task) && !isOutdated(tx, slot.service, last);
     const state = tx.get('node', last.nodeId)?.status?.state;
-    if (state === NodeStatus_State.DOWN) return explainLostWriter(tx, last, describeVolume(place.volume));
+    if (state === NodeStatus_State.DOWN)
+      return { wait: explainLostWriter(tx, last, describeVolume(place.volume)), stopFirst: [] };
     // The task of a silent node stays wanted, so that it runs on if the node returns in time.
-    if (isOwn && state === NodeStatus_State.READY && !isUndone) setDesiredState(tx, last.id, TaskState.SHUTDOWN);
+    const stopFirst = isOwn && state === NodeStatus_State.READY && !isUndone ? [last] : [];
     const name = slotName({ service: last.serviceAnnotations?.name ?? '', slot: last.slot });
-    return `waiting for ${name} on ${nodeName(tx, last.nodeId)} to stop: it writes to ${describeVolume(place.volume)}`;
+    const detail = `waiting for ${name} on ${nodeName(tx, last.nodeId)} to stop: it writes to ${describeVolume(place.volume)}`;
+    return { wait: { kind: 'last-writer', detail }, stopFirst };
   }
   return undefined;
 }

@@ -3,9 +3,7 @@
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import { lacksOrder } from '../../spec/index.ts';
-import type { ReadTransaction } from '../../store/index.ts';
 import { directionOf } from '../data/update-defaults.ts';
-import { isDisplaced } from '../model/replacement.ts';
 import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
 import { type FilterContext, filters, hostPortFilter } from './filters.ts';
 import { hostPortsOf, type NodeLoad } from './node-load.ts';
@@ -41,10 +39,4 @@ export function blockingPredecessor(
       filters.every((filter) => filter === hostPortFilter || filter.passes(task, load, context)),
     );
   return fits ? old : undefined;
-}
-
-/** @returns the node that a rebalancing takes the task's slot away from, while the old task runs. No node runs two equal ones. */
-export function displacedNode(tx: ReadTransaction, { serviceId, slot }: Task): string | undefined {
-  const leaves = (old: Task): boolean => old.slot === slot && isDisplaced(old) && isWanted(old) && isOnNode(old);
-  return tx.tasksByService(serviceId).find(leaves)?.nodeId;
 }

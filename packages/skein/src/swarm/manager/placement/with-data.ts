@@ -1,18 +1,20 @@
 /** Chooses the node for a task that may have data somewhere. */
 
+import { plannedNodeLabel } from '../../../base/containers/compose-labels.ts';
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import { isRetired } from '../../../base/containers/volume-identity.ts';
-import type { ExpectedVolume, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ExpectedVolume, Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { donorOf } from '../data/adoption.ts';
 import { Undecided } from '../data/cases.ts';
 import { claimsIn, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../data/claims.ts';
-import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../data/data.ts';
+import { dataOf, mountedBy, policyOf, type SlotSpec, shares, slotSpecOf } from '../data/data.ts';
 import { disagreementOf } from '../data/disagreement.ts';
 import { doubtOf } from '../data/doubts.ts';
 import { expectedOn, remarkOf, type Situation } from '../data/expected.ts';
-import { awaitsFellows, sharedWith } from '../data/fellows.ts';
+import { awaitsFellows } from '../data/fellows.ts';
 import { globalObstacle, hostsOf, obstacleOfHost } from '../data/guests.ts';
 import {
   breaksConstraints,
@@ -26,162 +28,168 @@ import {
 } from '../data/homes.ts';
 import { mayLeaveData } from '../data/leaving.ts';
 import { type Answer, canBeAsked } from '../data/survey.ts';
-import { otherWriters, type User } from '../data/users.ts';
+import { otherWriters, placedOn } from '../data/users.ts';
 import { isJob, isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../model/tasks.ts';
 import { type Choice, chooseNode } from './choose.ts';
-import type { FilterContext } from './filters.ts';
 import { obstacleOn } from './home-obstacle.ts';
 import type { NodeLoad } from './node-load.ts';
+import type { Snapshot } from './snapshot.ts';
 
-/** `predecessor` has to stop first. `isDisagreement`: a disk contradicts the store. */
-type Placement = Choice & {
-  readonly predecessor?: Task;
-  readonly expected?: ExpectedVolume[];
-  readonly isDisagreement?: true;
-};
-/** `isAsking`: nodes have not answered yet. */
-export type DataChoice = Placement | { readonly isAsking: true };
+/** `predecessor` has to stop first. */
+type DataChoice = Choice & { readonly predecessor?: Task | undefined; readonly expected?: ExpectedVolume[] };
+type Asking = { readonly ask: readonly string[] };
+/** Why the task cannot go to a node, by node. */
+type Barred = ReadonlyMap<string, Wait>;
 
-/** The scheduler asks the nodes about their volumes through these calls. */
-export interface Questions {
-  /** @returns a node's recent answer, or asks it. */
-  ask(nodeId: string): Answer | undefined;
-  hasHeardAll(): boolean;
+/** The nodes' recent answers about their volumes. */
+export interface Answers {
+  of(nodeId: string): Answer | undefined;
+  /** The nodes that have not had their chance to contradict a new leader's store. */
+  unheard(): readonly string[];
+  /** The plugin that has a global volume of this name. */
+  readonly pluginOf: (volume: string) => string | undefined;
 }
 
-const asking = { isAsking: true } as const;
-
-/** For one run of the scheduler. */
-export class DataPlacement {
-  readonly #context: FilterContext;
-  readonly #loads: readonly NodeLoad[];
-  readonly #now: number;
-  /** By volume. */
-  #placed: Map<string, User[]> | undefined;
-  /** Of the current task. */
-  #barred: ReadonlyMap<string, string> = new Map();
-
-  constructor(context: FilterContext, loads: readonly NodeLoad[], now: number) {
-    this.#context = context;
-    this.#loads = loads;
-    this.#now = now;
+/** @returns undefined for a task without data. */
+export function chooseWithData(
+  snapshot: Snapshot,
+  task: Task,
+  answers: Answers | undefined,
+  barred: Barred,
+): DataChoice | Asking | undefined {
+  const { tx, now } = snapshot;
+  // The answer turns the donor's anonymous volumes into claims.
+  const donor = donorOf(tx, task);
+  const node = donor && tx.get('node', donor.nodeId);
+  if (answers && node && canBeAsked(node)) {
+    const answer = answers.of(node.id);
+    if (!answer) return { ask: [node.id] };
+    if ('error' in answer) return silent(tx, node.id, answer.error);
   }
+  const slot = slotSpecOf(tx, task);
+  const absent = slot ? undefined : globalObstacle(tx, task);
+  if (absent) return { wait: absent };
+  if (!slot || volumesOf(tx, slot).length === 0) return undefined;
+  if (answers && awaitsFellows(tx, slot.service, now)) return { ask: [] };
+  const choose = (closed: Barred) => orWait(() => new DataPlacement(snapshot, task, slot, closed).choose(answers));
+  // The plan may be old, so it yields to the task's data, and to a node that cannot take the task.
+  const unplanned = unplannedNodes(tx, slot).map((id): [string, Wait] => [id, { kind: 'no-node', refusals: [] }]);
+  const planned = unplanned.length > 0 ? choose(new Map([...unplanned, ...barred])) : undefined;
+  const choice = planned && !('wait' in planned) ? planned : choose(barred);
+  // The only writer of a copy stops first, also with `start-first`.
+  if (!('load' in choice) || !choice.expected?.some(({ isExclusive }) => isExclusive)) return choice;
+  const isReplaced = (other: Task): boolean =>
+    other.serviceId === task.serviceId &&
+    other.slot === task.slot &&
+    isOnNode(other) &&
+    isWanted(other) &&
+    isOutdated(tx, slot.service, other);
+  return { ...choice, predecessor: tx.tasksByNode(choice.load.node.id).find(isReplaced) };
+}
 
-  /** @param barred why the task cannot go to a node, by node. @returns undefined for a task without data. */
-  choose(
-    task: Task,
-    questions: Questions | undefined,
-    slot = slotSpecOf(this.#context.tx, task),
-    barred: ReadonlyMap<string, string> = new Map(),
-  ): DataChoice | undefined {
-    const { tx } = this.#context;
+/**
+ * A deployment plans one node for the first tasks of services that share data.
+ * @returns the other nodes. None if the slot has its data, or if services that share it run elsewhere.
+ */
+function unplannedNodes(tx: ReadTransaction, slot: SlotSpec): string[] {
+  const planned = slot.service.spec?.annotations?.labels[plannedNodeLabel];
+  if (planned === undefined || !shares(slot.service)) return [];
+  const open = volumesOf(tx, slot).filter((volume) => !ownHome(tx, slot, volume));
+  const others = open.length > 0 ? tx.list('node').flatMap(({ id }) => (id === planned ? [] : id)) : [];
+  return others.some((id) => open.some((volume) => placedOn(tx, id, volume).length > 0)) ? [] : others;
+}
+
+class DataPlacement {
+  readonly #snapshot: Snapshot;
+  readonly #task: Task;
+  readonly #slot: SlotSpec;
+  readonly #barred: Barred;
+
+  constructor(snapshot: Snapshot, task: Task, slot: SlotSpec, barred: Barred) {
+    this.#snapshot = snapshot;
+    this.#task = task;
+    this.#slot = slot;
     this.#barred = barred;
-    // The answer turns the donor's anonymous volumes into claims.
-    const donor = donorOf(tx, task);
-    const node = donor && tx.get('node', donor.nodeId);
-    if (questions && node && canBeAsked(node)) {
-      const answer = questions.ask(node.id);
-      if (!answer) return asking;
-      if ('error' in answer) return silent(tx, node.id, answer.error);
-    }
-    const absent = slot ? undefined : globalObstacle(tx, task);
-    if (absent) return { reason: absent };
-    if (!slot || volumesOf(tx, slot).length === 0) return undefined;
-    if (questions && awaitsFellows(tx, slot.service, this.#now)) return asking;
-    const choice = orReason(() => this.#afterAnswers(task, slot, questions));
-    if (!('load' in choice)) return choice;
-    const nodeId = choice.load.node.id;
-    const { expected = [] } = choice;
-    if (this.#placed) this.#note(this.#placed, slot, { nodeId, expectedVolumes: expected });
-    // The only writer of a copy stops first, also with `start-first`.
-    const isReplaced = (other: Task): boolean =>
-      other.serviceId === task.serviceId &&
-      other.slot === task.slot &&
-      isOnNode(other) &&
-      isWanted(other) &&
-      isOutdated(tx, slot.service, other);
-    const predecessor = expected.some(({ isExclusive }) => isExclusive)
-      ? tx.tasksByNode(nodeId).find(isReplaced)
-      : undefined;
-    return { ...choice, ...(predecessor && { predecessor }) };
   }
 
   /** A task that can return to its data needs only the answer of that node. */
-  #afterAnswers(task: Task, slot: SlotSpec, questions: Questions | undefined): DataChoice {
-    const { tx } = this.#context;
-    if (!questions) return this.#checked(task, slot, new Map());
-    const nodes = this.#loads.map(({ node }) => node).filter(canBeAsked);
+  choose(answers: Answers | undefined): DataChoice | Asking {
+    const [{ tx, loads, placed }, slot] = [this.#snapshot, this.#slot];
+    if (!answers) return this.#checked(new Map());
+    const nodes = loads.map(({ node }) => node).filter(canBeAsked);
     const volumes = volumesOf(tx, slot);
     const own = volumes.flatMap((volume) => ownHome(tx, slot, volume) ?? []);
-    const hosts = hostsOf(tx, slot, this.#placedWith);
+    const hosts = hostsOf(tx, slot, placed);
     // Only the nodes know whether the copy that a guest would go to has files.
     const isSettled = own.length === volumes.length && hosts.every(({ nodeIds: [id] }) => own[0]?.nodeIds[0] === id);
     const hasLocal = dataOf(tx, slot).some(({ kind }) => kind === Kind.LOCAL);
-    if (hasLocal && own.length > 0 && !questions.hasHeardAll()) return asking;
+    const unheard = hasLocal && own.length > 0 ? answers.unheard() : [];
+    if (unheard.length > 0) return { ask: unheard };
     const homes = new Set([...hosts, ...own].flatMap(({ nodeIds }) => nodeIds));
-    for (const asked of isSettled
-      ? [nodes.filter(({ id }) => (hasLocal || hosts.length > 0) && homes.has(id)), nodes]
-      : [nodes]) {
+    const after = (asked: readonly Node[]): DataChoice | Asking => {
       const inventories = new Map<string, Inventory>();
-      for (const [node, answer] of asked.map((each) => [each, questions.ask(each.id)] as const)) {
-        if (!answer) return asking;
+      for (const node of asked) {
+        const answer = answers.of(node.id);
+        if (!answer) return { ask: asked.map(({ id }) => id) };
         if ('inventory' in answer) inventories.set(node.id, answer.inventory);
         else if (
           policyOf(tx, slot.service) !== 'follow' &&
-          satisfiesPlacement(node, task.spec) &&
+          satisfiesPlacement(node, slot.spec) &&
           volumes.some((volume) => !isPath(volume) && !ownHome(tx, slot, volume))
         )
           return silent(tx, node.id, answer.error);
       }
-      const choice = this.#checked(task, slot, inventories);
-      const isAtHome = 'load' in choice ? homes.has(choice.load.node.id) : !choice.isDisagreement;
-      if (isAtHome || asked === nodes) return choice;
-    }
-    return asking;
+      return this.#checked(inventories);
+    };
+    if (!isSettled) return after(nodes);
+    const choice = after(nodes.filter(({ id }) => (hasLocal || hosts.length > 0) && homes.has(id)));
+    const isAway =
+      'load' in choice ? !homes.has(choice.load.node.id) : 'wait' in choice && choice.wait.kind === 'disagreement';
+    return isAway ? after(nodes) : choice;
   }
 
   /** Refuses a node whose disk contradicts the store. A task that may fail over tries other nodes, unless a newer copy exists. */
-  #checked(task: Task, slot: SlotSpec, inventories: Situation['inventories']): Placement {
-    const { tx } = this.#context;
-    const situation = { tx, inventories, placed: this.#placedWith, now: this.#now };
+  #checked(inventories: Situation['inventories']): DataChoice {
+    const [{ tx, placed, now }, slot] = [this.#snapshot, this.#slot];
+    const situation = { tx, inventories, placed, now };
     const doubt = doubtOf(situation, slot);
-    if (doubt) return doubt;
-    const closed = new Map([...this.#barred, ...otherWriters(tx, slot, inventories, this.#placedWith)]);
-    let lost: Placement | undefined;
+    if (doubt) return { wait: doubt };
+    const closed = new Map([...this.#barred, ...otherWriters(tx, slot, inventories, placed)]);
+    let lost: DataChoice | undefined;
     for (;;) {
-      const choice = this.#choose(task, slot, situation, closed);
+      const choice = this.#choose(situation, closed);
       if (!('load' in choice)) return lost ?? choice;
       const nodeId = choice.load.node.id;
       const expected = expectedOn(situation, slot, nodeId);
       const refusal = disagreementOf(situation, expected, nodeId);
       if (!refusal)
-        return { ...choice, expected, remark: remarkOf(situation, slot, nodeId, expected) || choice.remark };
-      lost ??= { reason: refusal.text, isDisagreement: true };
+        return { ...choice, expected, remark: remarkOf(situation, slot, nodeId, expected) ?? choice.remark };
+      const wait = { kind: 'disagreement', detail: refusal.text } as const;
+      lost ??= { wait };
       if (refusal.fault === 'replaced' || policyOf(tx, slot.service) !== 'follow') return lost;
-      closed.set(nodeId, refusal.text);
+      closed.set(nodeId, wait);
     }
   }
 
-  /** @param closed why the task cannot go to a node, by node. */
-  #choose(task: Task, slot: SlotSpec, situation: Situation, closed: ReadonlyMap<string, string>): Placement {
-    const { tx, inventories } = situation;
-    const follows = mayLeaveData(tx, slot, inventories, this.#now);
+  #choose(situation: Situation, closed: Barred): DataChoice {
+    const [{ tx, inventories, placed, now }, task, slot] = [situation, this.#task, this.#slot];
+    const follows = mayLeaveData(tx, slot, inventories, now);
     // With `follow`, a reader's constraints count more than another service's data.
-    const hosts = hostsOf(tx, slot, this.#placedWith, inventories).filter(
+    const hosts = hostsOf(tx, slot, placed, inventories).filter(
       ({ nodeIds }) =>
         !follows || isJob(slot.service) || nodeIds.some((id) => !breaksConstraints(tx.get('node', id), slot)),
     );
     const unreachable = hosts.map((host) => obstacleOfHost(tx, slot, host)).find(Boolean);
-    if (unreachable) return { reason: unreachable };
-    const all = homesOf(tx, slot, inventories, this.#placedWith, hosts);
+    if (unreachable) return { wait: unreachable };
+    const all = homesOf(tx, slot, inventories, placed, hosts);
     const firm = all.filter(({ origin }) => (follows ? origin === 'own' || origin === 'host' : origin !== 'preferred'));
-    const open = this.#loads.filter(({ node }) => !blockingMove(tx, slot, node.id) && !closed.has(node.id));
+    const open = this.#snapshot.loads.filter(({ node }) => !blockingMove(tx, slot, node.id) && !closed.has(node.id));
     const among = (homes: readonly Home[]): Choice => {
       const nodeIds = commonNodes(homes);
       return chooseNode(
         task,
         open.filter(({ node }) => nodeIds.includes(node.id)),
-        this.#context,
+        this.#snapshot,
       );
     };
     const written = dataOf(tx, slot).flatMap(({ volume, role }) => (role === Role.WRITER ? volume : []));
@@ -189,7 +197,7 @@ export class DataPlacement {
     // The task waits if the node of each volume could run it. Otherwise it fails over.
     const needsAll = (): boolean => own.every((home) => 'load' in among([home]));
     const conflict = conflictOf(tx, slot, follows ? own : firm);
-    if (conflict && (!follows || needsAll())) return { reason: conflict };
+    if (conflict && (!follows || needsAll())) return { wait: conflict };
     for (const homes of follows ? [all, firm, firm.slice(0, 1)] : [all, firm]) {
       const choice = among(homes);
       if ('load' in choice) return choice;
@@ -203,29 +211,21 @@ export class DataPlacement {
         ...home.nodeIds,
       ];
       const moving = blockingMove(tx, slot, nodeId);
-      if (moving) return { reason: moving };
-      const load = this.#loads.find(({ node }) => node.id === nodeId);
-      const { why, isBrief, predecessor } = obstacleOn(this.#context, task, slot.service, load);
-      const reason =
-        closed.get(nodeId) ??
-        explainHome(tx, home.volume, nodeId, why, load?.node.status?.state === NodeStatus_State.READY);
+      if (moving) return { wait: moving };
+      const load = this.#snapshot.loadOf(nodeId);
+      const { why, isBrief, isFull, predecessor } = obstacleOn(this.#snapshot, task, slot.service, load);
+      const detail = explainHome(tx, home.volume, nodeId, why, load?.node.status?.state === NodeStatus_State.READY);
+      const wait = closed.get(nodeId) ?? { kind: isFull ? 'predecessor' : 'data-node', detail };
       // A job that saves or changes an empty volume would succeed.
       const isJobOfHost = home.origin === 'host' && task.jobIteration !== undefined;
-      if (!follows || isJobOfHost || (isBrief && !closed.has(nodeId)))
-        return { reason, ...(predecessor && { predecessor }) };
+      if (!follows || isJobOfHost || (isBrief && !closed.has(nodeId))) return { wait, predecessor };
     }
-    return this.#elsewhere(task, slot, situation, open, closed);
+    return this.#elsewhere(situation, open, closed);
   }
 
   /** Spares the stale copies on a node as long as it can: they would have to be set aside. */
-  #elsewhere(
-    task: Task,
-    slot: SlotSpec,
-    situation: Situation,
-    open: readonly NodeLoad[],
-    closed: ReadonlyMap<string, string>,
-  ): Choice {
-    const { tx, inventories } = situation;
+  #elsewhere({ tx, inventories }: Situation, open: readonly NodeLoad[], closed: Barred): Choice {
+    const [task, slot] = [this.#task, this.#slot];
     const volumes = dataOf(tx, slot).map(({ volume }) => volume);
     const hasStale = new Set([
       ...volumes
@@ -238,78 +238,42 @@ export class DataPlacement {
     const clean = chooseNode(
       task,
       open.filter(({ node }) => !hasStale.has(node.id)),
-      this.#context,
+      this.#snapshot,
     );
-    const choice = 'load' in clean ? clean : chooseNode(task, open, this.#context);
+    const choice = 'load' in clean ? clean : chooseNode(task, open, this.#snapshot);
     if ('load' in choice) return choice;
     const refused = chooseNode(
       task,
-      this.#loads.filter(({ node }) => !open.some((each) => each.node === node)),
-      this.#context,
+      this.#snapshot.loads.filter(({ node }) => !open.some((each) => each.node === node)),
+      this.#snapshot,
     );
     const nodeId = 'load' in refused ? refused.load.node.id : '';
-    return { reason: closed.get(nodeId) ?? blockingMove(tx, slot, nodeId) ?? choice.reason };
-  }
-
-  readonly #placedWith = (volume: string): readonly User[] => {
-    if (!this.#placed) {
-      const { tx } = this.#context;
-      this.#placed = new Map();
-      for (const task of tx.list('task')) {
-        const slot = isOnNode(task) && isWanted(task) ? slotSpecOf(tx, task) : undefined;
-        if (slot) this.#note(this.#placed, slot, task);
-      }
-    }
-    return this.#placed.get(volume) ?? [];
-  };
-
-  #note(
-    placed: Map<string, User[]>,
-    slot: SlotSpec,
-    { nodeId, expectedVolumes }: Pick<Task, 'nodeId' | 'expectedVolumes'>,
-  ): void {
-    const data = dataOf(this.#context.tx, slot);
-    // The first task of a group chooses the node for all its volumes.
-    const others = sharedWith(this.#context.tx, slot.service).filter(
-      (volume) => !data.some((datum) => datum.volume === volume),
-    );
-    for (const { volume, kind, role } of [
-      ...data,
-      ...others.map((name) => ({ volume: name, kind: Kind.LOCAL, role: Role.WRITER })),
-    ])
-      placed.set(volume, [
-        ...(placed.get(volume) ?? []),
-        {
-          service: serviceName(slot.service),
-          slot: slot.slot,
-          nodeId,
-          kind,
-          role,
-          expected: expectedVolumes.find((each) => each.volume === volume),
-        },
-      ]);
+    return { wait: closed.get(nodeId) ?? blockingMove(tx, slot, nodeId) ?? choice.wait };
   }
 }
 
-function orReason(choose: () => DataChoice): DataChoice {
+function orWait(choose: () => DataChoice | Asking): DataChoice | Asking {
   try {
     return choose();
   } catch (error) {
-    if (error instanceof Undecided) return { reason: error.message };
+    if (error instanceof Undecided) return { wait: { kind: 'unclear-copy', detail: error.message } };
     throw error;
   }
 }
 
 const silent = (tx: ReadTransaction, nodeId: string, error: string): Choice => ({
-  reason: `${nodeName(tx, nodeId)} may have the task's volumes, but does not tell: ${error}`,
+  wait: { kind: 'unheard', detail: `${nodeName(tx, nodeId)} may have the task's volumes, but does not tell: ${error}` },
 });
 
 /** A task must not write to a copy that is being read for the last time, or replaced. */
-function blockingMove(tx: ReadTransaction, slot: SlotSpec, nodeId: string): string | undefined {
+function blockingMove(tx: ReadTransaction, slot: SlotSpec, nodeId: string): Wait | undefined {
   for (const { volume } of mountedBy(tx, slot)) {
     const move = moveOf(tx, volume, nodeId);
     if (move && (move.to === nodeId || move.phase !== Phase.COPY))
-      return `volume ${volume} is moving to ${nodeName(tx, move.to)}${move.error && `: ${move.error}`}`;
+      return {
+        kind: 'volume-moving',
+        detail: `volume ${volume} is moving to ${nodeName(tx, move.to)}${move.error && `: ${move.error}`}`,
+      };
   }
   return undefined;
 }

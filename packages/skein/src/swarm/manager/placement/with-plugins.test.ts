@@ -196,7 +196,9 @@ test('a volume whose plugin only the node has named goes to no node without that
   );
   cluster.update(id, constrain('node.id!=n2', 'node.id!=n3'));
   cluster.settle();
-  assert.match(cluster.errors(id), /^missing plugin disks:latest of volume data on /);
+  const { message = '' } = cluster.service(id).updateStatus ?? {};
+  assert.match(message, /^update paused before it stopped a task: missing plugin disks:latest of volume data on /);
+  assert.deepEqual(cluster.holders(id), ['n2']);
   cluster.update(id, constrain('node.id!=n2'));
   cluster.settle();
   const [{ nodeId, expectedVolumes } = assert.fail()] = cluster.running(id);

@@ -2,18 +2,19 @@
  * The rules of volumes for those of plugins. A node mounts them as soon as it prepares a task, and some plugins then take
  * the disk from its last node. So a task gets its node only when the volume is free.
  */
+
 import { create } from '@bufbuild/protobuf';
+import type { Wait } from '../../../base/containers/task-waits.ts';
 import { hasPlugin } from '../../../base/swarmkit/features.ts';
 import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../spec/index.ts';
-import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import type { ReadTransaction } from '../../store/index.ts';
 import { Need, nodeName, Role } from '../data/claims.ts';
-import { mountsOf, policyOf, slotSpecOf } from '../data/data.ts';
+import { mountsOf, policyOf } from '../data/data.ts';
 import { explainLostWriter, isWrittenOff } from '../data/failover.ts';
 import { type PluginVolume, pluginVolumesOf } from '../data/plugins.ts';
 import {
-  barredByWriters,
   type Conflict,
   conflictOn,
   explainConflict,
@@ -22,31 +23,30 @@ import {
   isSpread,
   writerOf,
 } from '../data/writers/rivals.ts';
-import { isOnNode, isOutdated, isWanted, setDesiredState } from '../model/tasks.ts';
-import { type Choice, chooseExcept } from './choose.ts';
-import type { FilterContext } from './filters.ts';
-import type { NodeLoad } from './node-load.ts';
+import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
+import type { LastWriter } from './last-writer.ts';
 
 /** For one task. */
 export class PluginPlacement {
-  /** Why the task cannot go to a node, by node. It includes the nodes on which its other data has a writer. */
-  readonly barred: Map<string, string>;
-  readonly #context: FilterContext;
+  /** Why the task cannot go to a node, by node. */
+  readonly barred = new Map<string, Wait>();
+  readonly #tx: ReadTransaction;
   readonly #task: Task;
   readonly #volumes: readonly PluginVolume[];
   /** Tasks that have to end first. */
   readonly #writers: { readonly other: Task; readonly volume: string; readonly conflict?: Conflict }[] = [];
 
-  constructor(context: FilterContext, task: Task, found: (volume: string) => string | undefined) {
-    const { tx } = context;
-    this.#context = context;
+  constructor(tx: ReadTransaction, task: Task, found?: (volume: string) => string | undefined) {
+    this.#tx = tx;
     this.#task = task;
-    this.barred = barredByWriters(tx, slotSpecOf(tx, task));
     this.#volumes = pluginVolumesOf(tx, task, found);
     for (const own of this.#volumes) {
       for (const { id, description } of own.isNamed ? [] : tx.list('node'))
         if (!hasPlugin(description?.engine?.plugins ?? [], 'Volume', own.plugin))
-          this.barred.set(id, `missing plugin ${own.plugin} of volume ${own.volume} on ${nodeName(tx, id)}`);
+          this.barred.set(id, {
+            kind: 'missing-plugin',
+            detail: `missing plugin ${own.plugin} of volume ${own.volume} on ${nodeName(tx, id)}`,
+          });
       for (const other of own.scope === 'global' ? tx.list('task') : tx.tasksByService(task.serviceId)) {
         const role = isOnNode(other) ? roleIn(tx, other, own) : undefined;
         if (role !== undefined && !isWrittenOff(tx, tx.get('service', other.serviceId), other))
@@ -56,7 +56,7 @@ export class PluginPlacement {
   }
 
   #meet(own: PluginVolume, other: Task, role: Role): void {
-    const { tx } = this.#context;
+    const tx = this.#tx;
     const { volume } = own;
     const isSameSlot = other.serviceId === this.#task.serviceId && other.slot === this.#task.slot;
     if (isSameSlot && own.role !== Role.READER) return void this.#writers.push({ other, volume });
@@ -74,17 +74,14 @@ export class PluginPlacement {
     if (isLeaving && (!follow || isGuarded(tx, mine, { reach: 'plugin' })))
       return void this.#writers.push({ other, volume });
     if (follow) return;
-    const why = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow, unless one is a database`;
-    for (const { id } of tx.list('node')) if (id !== other.nodeId && !this.barred.has(id)) this.barred.set(id, why);
+    const detail = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow, unless one is a database`;
+    for (const { id } of tx.list('node'))
+      if (id !== other.nodeId && !this.barred.has(id)) this.barred.set(id, { kind: 'data-node', detail });
   }
 
-  /** For a task that has no other data. */
-  choose(candidates: readonly NodeLoad[]): Choice {
-    return chooseExcept(this.#task, candidates, this.barred, this.#context);
-  }
-
-  /** Call it when a node could take the task. It stops the predecessor, also with `start-first`. @returns why the task waits. */
-  handOver(tx: WriteTransaction): string | undefined {
+  /** Call it when a node could take the task. */
+  lastWriter(): LastWriter | undefined {
+    const tx = this.#tx;
     const { serviceId, slot } = this.#task;
     const service = tx.get('service', serviceId);
     const isOwn = (other: Task): boolean => other.serviceId === serviceId && other.slot === slot;
@@ -92,12 +89,14 @@ export class PluginPlacement {
     const [first = rival] = rival ? [] : this.#writers;
     if (!first) return undefined;
     const [writer, node] = [nameOf(first.other), nodeName(tx, first.other.nodeId)];
-    if (rival?.conflict) return explainConflict(`volume ${rival.volume}`, rival.conflict);
-    for (const { other } of this.#writers)
-      if (service && isOwn(other) && isOutdated(tx, service, other)) setDesiredState(tx, other.id, TaskState.SHUTDOWN);
-    if (tx.get('node', first.other.nodeId)?.status?.state !== NodeStatus_State.DOWN)
-      return `waiting for ${writer} on ${node} to stop, and to unmount volume ${first.volume}`;
-    return explainLostWriter(tx, first.other, `volume ${first.volume}`);
+    if (rival?.conflict) return { wait: explainConflict(`volume ${rival.volume}`, rival.conflict), stopFirst: [] };
+    const stopFirst = this.#writers.flatMap(({ other }) =>
+      service && isOwn(other) && isOutdated(tx, service, other) ? other : [],
+    );
+    if (tx.get('node', first.other.nodeId)?.status?.state === NodeStatus_State.DOWN)
+      return { wait: explainLostWriter(tx, first.other, `volume ${first.volume}`), stopFirst };
+    const detail = `waiting for ${writer} on ${node} to stop, and to unmount volume ${first.volume}`;
+    return { wait: { kind: 'last-writer', detail }, stopFirst };
   }
 
   /** @returns the list with the plugins that the spec does not name. Otherwise a node could create a local volume instead. */

@@ -1,30 +1,21 @@
 /** Tells where a task's successor will fit once the task has stopped. */
-import { create } from '@bufbuild/protobuf';
-import { proxyName } from '../../../base/labels/index.ts';
-import {
-  type Network,
-  NetworkAttachmentSchema,
-  type Node,
-  type Service,
-  type Task,
-} from '../../../base/swarmkit/gen/objects_pb.js';
+import { isRefusedBy, type Wait, wordsFor } from '../../../base/containers/task-waits.ts';
+import type { Network, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpec_ResolutionMode as ResolutionMode } from '../../../base/swarmkit/gen/specs_pb.js';
-import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import {
   type AddressBook,
   attachedNetworks,
-  attachmentConfigs,
-  findIngress,
   isServiceAllocated,
   networkName,
   overlayNetworks,
-  publishesThroughIngress,
 } from '../addresses/index.ts';
 import { isMovable } from '../data/data.ts';
 import { startsFirst } from '../data/update-defaults.ts';
-import { isStopping, isWanted, newTask, setStatus } from '../model/tasks.ts';
-import { Simulation } from '../placement/simulation.ts';
+import { isStopping, isWanted } from '../model/tasks.ts';
+import { DryRun } from '../placement/dry-run.ts';
+import { place } from '../placement/place.ts';
+import { nextTask } from '../placement/planned.ts';
 
 export type Forecast = { readonly node: Node } | { readonly reason: string };
 
@@ -40,24 +31,16 @@ export interface Question {
 }
 
 /** @returns the task that would replace `old`, as it is on a node. */
-export function successorOf({ tx, service, old, now }: Omit<Question, 'book' | 'planned'>): Task {
-  const task = newTask({ cluster: undefined, service, slot: old.slot, nodeId: '', start: 'now', now });
-  setStatus(task, now, TaskState.ASSIGNED, '');
-  const networks = [
-    ...(publishesThroughIngress(service) ? [findIngress(tx)] : []),
-    ...attachmentConfigs(service.spec).map(({ target }) => tx.get('network', target)),
-    ...(service.spec?.task?.https ? [tx.findByName('network', proxyName)] : []),
-  ].flatMap((network) => (network ? create(NetworkAttachmentSchema, { network }) : []));
-  return { ...task, endpoint: service.endpoint, networks };
-}
+export const successorOf = ({ tx, service, old, now }: Omit<Question, 'book' | 'planned'>): Task =>
+  nextTask(tx, service, old.slot, now);
 
 /** @param isUsable false for a node that the successor gets only if its data is there. */
 export function forecast(question: Question, nodes: readonly Node[], isUsable: (node: Node) => boolean): Forecast {
   const { tx, book, service, old, planned, now } = question;
-  const next = successorOf(question);
-  const simulation = new Simulation(tx, now, { nodes: [...nodes], book: () => book });
+  const next = { ...successorOf(question), nodeId: isMovable(service) ? '' : old.nodeId };
+  const dryRun = new DryRun(tx, now, { nodes, services: [service], book });
   const coming = [...planned, ...tx.unassignedTasks().filter(isWanted)];
-  for (const load of simulation.loads) {
+  for (const load of dryRun.loads) {
     const { id } = load.node;
     for (const task of tx.tasksByNode(id)) if (isStopping(task)) load.remove(task.id);
     for (const task of coming) if (task.preparedNode === id) load.put({ ...task, status: next.status });
@@ -65,21 +48,19 @@ export function forecast(question: Question, nodes: readonly Node[], isUsable: (
     for (const task of tx.tasksByNode(id))
       if (planned.some((each) => each.preparedNode === id && isSameSlot(each, task))) load.remove(task.id);
   }
-  const free = simulation.loads.filter(({ node }) => isUsable(node));
-  const beside = startsFirst(tx, service) ? simulation.choose(next, free) : undefined;
-  for (const load of simulation.loads) load.remove(old.id);
-  const slot = { service, slot: old.slot, spec: next.spec };
-  const withData = isMovable(service) ? simulation.place(slot, undefined, next) : undefined;
-  const choice = withData ?? (beside && 'load' in beside ? beside : simulation.choose(next, free));
-  if ('isAsking' in choice) return { reason: 'the nodes have not told about their volumes' };
-  if ('reason' in choice) return { reason: choice.reason + demandsIn(choice.reason, next) };
+  const request = { task: next, among: dryRun.loads.filter(({ node }) => isUsable(node)) };
+  const beside = startsFirst(tx, service) ? place(dryRun, request) : undefined;
+  dryRun.stop(old);
+  const choice = beside && 'load' in beside ? beside : place(dryRun, request);
+  if ('ask' in choice) return { reason: 'the nodes have not told about their volumes' };
+  if ('wait' in choice) return { reason: wordsFor(choice.wait) + demandsIn(choice.wait, next) };
   const { node } = choice.load;
   const reason = addressObstacle(question, next, node);
   return reason ? { reason } : { node };
 }
 
 /** The scheduler speaks in Docker's words, which name no value. */
-function demandsIn(reason: string, { spec }: Task): string {
+function demandsIn(wait: Wait, { spec }: Task): string {
   const { constraints = [], platforms = [] } = spec?.placement ?? {};
   const { memoryBytes, nanoCpus } = spec?.resources?.reservations ?? {};
   const reserved = [
@@ -87,9 +68,9 @@ function demandsIn(reason: string, { spec }: Task): string {
     nanoCpus ? `${Number(nanoCpus) / 1e9} CPUs` : [],
   ].flat();
   const demands = [
-    reason.includes('scheduling constraints') ? constraints : [],
-    reason.includes('unsupported platform') ? platforms.map(({ os, architecture }) => `${os}/${architecture}`) : [],
-    reason.includes('insufficient resources') ? reserved : [],
+    isRefusedBy(wait, 'constraints') ? constraints : [],
+    isRefusedBy(wait, 'platform') ? platforms.map(({ os, architecture }) => `${os}/${architecture}`) : [],
+    isRefusedBy(wait, 'resources') ? reserved : [],
   ].flat();
   return demands.length > 0 ? `: the service asks for ${demands.join(', ')}` : '';
 }

@@ -5,17 +5,14 @@ import { AddressBook, allocateNodeFor, type Quarantine } from '../addresses/inde
 import { restoreObstacle } from '../addresses/restore-wait.ts';
 import { claimsIn, concernsData, Role } from '../data/claims.ts';
 import { mountedBy, slotSpecOf } from '../data/data.ts';
-import { expectedOfGlobal } from '../data/expected.ts';
 import type { Survey } from '../data/survey.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../model/loop.ts';
 import { explainWait, isAlive, isWanted, setDesiredState, setStatus, stateOf } from '../model/tasks.ts';
 import { claimResources } from '../placement/generic-resources.ts';
-import { awaitLastWriter } from '../placement/last-writer.ts';
 import { NodeLoad } from '../placement/node-load.ts';
-import { chooseAsPlanned } from '../placement/planned-node.ts';
-import { blockingPredecessor, displacedNode } from '../placement/predecessor.ts';
-import { DataPlacement, type Questions } from '../placement/with-data.ts';
-import { PluginPlacement } from '../placement/with-plugins.ts';
+import { type Placed, place } from '../placement/place.ts';
+import { Snapshot } from '../placement/snapshot.ts';
+import type { Answers } from '../placement/with-data.ts';
 
 /** Messages of an assigned task (swarmkit manager/scheduler). */
 const assignedMessage = 'scheduler assigned task to node';
@@ -75,79 +72,52 @@ export class Scheduler implements LoopTask {
     const now = this.#context.clock.date();
     const loads = tx.list('node').map((node) => this.#loadOf(tx, node));
     const book = new AddressBook(tx, this.#quarantine);
-    const context = { tx, book: () => book };
-    const placement = new DataPlacement(context, loads, now);
+    const snapshot = new Snapshot(tx, loads, now, book);
     const next = new Earliest();
     const ranks = new Map(waiting.map((task) => [task, rankOf(tx, task)]));
     for (const task of waiting.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0))) {
       if (tx.isFull) break;
-      const preassigned = this.#loads.get(task.nodeId);
-      if (task.nodeId !== '' && !preassigned) continue;
-      const obstacle = restoreObstacle(tx, task);
-      if (obstacle !== undefined) {
-        explainWait(tx, task, now, obstacle);
+      if (task.nodeId !== '' && !this.#loads.has(task.nodeId)) continue;
+      // A restore only delays the decision, so dry runs look past it.
+      const restore = restoreObstacle(tx, task);
+      if (restore) {
+        explainWait(tx, task, now, restore);
         continue;
       }
-      const avoided = displacedNode(tx, task);
-      const candidates = preassigned
-        ? [preassigned]
-        : avoided
-          ? loads.filter(({ node }) => node.id !== avoided)
-          : loads;
-      const plugins = new PluginPlacement(context, task, (volume) => this.#survey?.pluginOf(volume));
-      const withData = chooseAsPlanned(tx, placement, task, this.#questions(tx, task), { barred: plugins.barred });
-      const choice = withData ?? plugins.choose(candidates);
-      if ('isAsking' in choice) {
+      const placement = place(snapshot, { task, answers: this.#answers(tx, task) });
+      if ('ask' in placement) {
+        for (const nodeId of placement.ask) this.#survey?.read(nodeId, this.#askedSince.get(task.id) ?? 0);
         next.add(now + answerPollMs);
         continue;
       }
-      if ('reason' in choice) {
-        if (withData && this.#survey) next.add(now + this.#askAgain(task));
-        const old = withData
-          ? 'predecessor' in withData && withData.predecessor
-          : blockingPredecessor(task, candidates, context);
-        if (old) setDesiredState(tx, old.id, TaskState.SHUTDOWN);
-        explainWait(tx, task, now, choice.reason);
-        continue;
-      }
-      if (withData && 'predecessor' in withData && withData.predecessor)
-        setDesiredState(tx, withData.predecessor.id, TaskState.SHUTDOWN);
-      const handover = plugins.handOver(tx) ?? awaitLastWriter(tx, task, choice.load.node.id);
-      if (handover !== undefined) {
-        explainWait(tx, task, now, handover);
-        continue;
-      }
-      const expected = withData && 'expected' in withData ? withData.expected : expectedOfGlobal(tx, task, now);
-      const changed = { ...task, nodeId: choice.load.node.id, expectedVolumes: plugins.expected(expected ?? []) };
-      changed.assignedGenericResources = claimResources(tx, changed, choice.load.node);
-      setStatus(changed, now, TaskState.ASSIGNED, preassigned ? confirmedMessage : assignedMessage, choice.remark);
-      tx.update('task', changed);
-      choice.load.put(changed);
-      const node = tx.get('node', changed.nodeId);
-      // Only allocates. The allocator releases.
-      if (node) allocateNodeFor(tx, node, changed, context.book);
-      choice.load.node = tx.get('node', changed.nodeId) ?? choice.load.node;
+      for (const { id } of placement.stopFirst) setDesiredState(tx, id, TaskState.SHUTDOWN);
+      if ('wait' in placement) {
+        if (placement.dependsOnDisks && this.#survey) next.add(now + this.#askAgain(task, this.#survey));
+        explainWait(tx, task, now, placement.wait);
+      } else if (placement.until) explainWait(tx, task, now, placement.until);
+      else snapshot.count(assign(tx, task, placement, book, now));
     }
     return next.time;
   }
 
-  #questions(tx: WriteTransaction, { id }: Task): Questions | undefined {
+  /** The task's own round of questions begins when it needs an answer, so after a new leader has heard all nodes. */
+  #answers(tx: WriteTransaction, task: Task): Answers | undefined {
     const survey = this.#survey;
-    if (!survey) return undefined;
-    return {
-      ask: (nodeId) => {
-        const since = this.#askedSince.get(id) ?? this.#context.clock.elapsed();
-        this.#askedSince.set(id, since);
-        return survey.read(nodeId, since);
-      },
-      hasHeardAll: () => survey.hasHeardAll(tx.list('node')),
-    };
+    return (
+      survey && {
+        of: (nodeId) => survey.answerOf(nodeId, this.#askedSince.getOrInsert(task.id, this.#context.clock.elapsed())),
+        unheard: () => survey.unheard(tx.list('node')),
+        pluginOf: (volume) => survey.pluginOf(volume),
+      }
+    );
   }
 
-  /** Lets the task's answers expire. @returns the pause until the next look. */
-  #askAgain({ id }: Task): number {
+  /** Repeats the questions that have failed, and lets the task's other answers expire. @returns the pause until the next look. */
+  #askAgain({ id }: Task, survey: Survey): number {
+    const since = this.#askedSince.get(id) ?? Number.POSITIVE_INFINITY;
+    for (const nodeId of this.#loads.keys()) if (survey.answerOf(nodeId, since)) survey.read(nodeId, since);
     const pauseMs = Math.max(askAgainMs.least, askAgainMs.perNode * this.#loads.size);
-    if (this.#context.clock.elapsed() - (this.#askedSince.get(id) ?? 0) >= pauseMs) this.#askedSince.delete(id);
+    if (this.#context.clock.elapsed() - since >= pauseMs) this.#askedSince.delete(id);
     return pauseMs;
   }
 
@@ -157,6 +127,24 @@ export class Scheduler implements LoopTask {
     this.#loads.set(node.id, load);
     return load;
   }
+}
+
+/** @returns the task on its node. */
+function assign(
+  tx: WriteTransaction,
+  pending: Task,
+  { load, volumes, remark }: Placed,
+  book: AddressBook,
+  now: number,
+): Task {
+  const task = { ...pending, nodeId: load.node.id, expectedVolumes: volumes };
+  task.assignedGenericResources = claimResources(tx, task, load.node);
+  setStatus(task, now, TaskState.ASSIGNED, pending.nodeId ? confirmedMessage : assignedMessage, remark);
+  tx.update('task', task);
+  // Only allocates. The allocator releases.
+  allocateNodeFor(tx, load.node, task, () => book);
+  load.node = tx.get('node', task.nodeId) ?? load.node;
+  return task;
 }
 
 /** A task with data has only one good node, so it chooses first. Jobs and readers follow the writers. */

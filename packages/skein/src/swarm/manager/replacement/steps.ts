@@ -1,8 +1,8 @@
 /** Takes the replacements of one service as far as they can go in one transaction. */
 
-import { successorWait, withoutSuccessorWait } from '../../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { withSuccessorWait } from '../../../base/swarmkit/waits.ts';
 import type { WriteTransaction } from '../../store/index.ts';
 import { unmetNeed } from '../data/needs.ts';
 import { isGlobal, isMisplaced } from '../data/slots.ts';
@@ -125,7 +125,7 @@ export class Steps {
   #explain(task: Task): void {
     if (!task.status || !isAlive(task)) return;
     const text = isServing(task) ? this.#texts.get(task.id) : undefined;
-    const err = [withoutSuccessorWait(task.status.err), text && successorWait + text].filter(Boolean).join('; ');
-    if (err !== task.status.err) this.tx.update('task', { ...task, status: { ...task.status, err } });
+    const status = withSuccessorWait(task.status, text);
+    if (status.err !== task.status.err) this.tx.update('task', { ...task, status });
   }
 }

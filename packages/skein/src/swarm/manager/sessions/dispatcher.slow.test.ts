@@ -26,7 +26,6 @@ import { eventually } from '../../../base/testing.ts';
 import { setBack, TestClock } from '../../../base/time/testing-clock.ts';
 import { connectManager, managerRole, NodeIdentity } from '../../identity/index.ts';
 import { NotLeader, openStore } from '../../store/index.ts';
-import { fewerNodes } from '../model/tasks.ts';
 import { startTestCluster } from '../port/testing/port.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { HostWitness } from './witness.ts';
@@ -391,7 +390,7 @@ for (const [engine, plugins, pauseMs] of [
 test("reported statuses are written in batches; lower states and other nodes' tasks are not accepted", async (t) => {
   const { clock, client, openSession, store, identity } = await setUp(t);
   const { sessionId } = await openSession();
-  const remark = `${fewerNodes}why`;
+  const remark = 'spread over fewer nodes: why';
   store.update((transaction) => {
     const make = (id: string, nodeId: string) =>
       transaction.create(

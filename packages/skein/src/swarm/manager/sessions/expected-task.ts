@@ -1,6 +1,9 @@
 /** Decides whether connections to a service should wait for a task. */
+
+import { waitAmong } from '../../../base/containers/task-waits.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { waitsOf } from '../../../base/swarmkit/waits.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { createdMs, isAlive, isStopping, isWanted, stateOf } from '../model/tasks.ts';
 
@@ -14,10 +17,13 @@ export function expectsTask(tx: ReadTransaction, serviceId: string): boolean {
   // A task may find no node until its predecessor has freed a port, a volume or memory.
   const makesRoom = tasks.some((task) => isStopping(task) && isNodeUp(task));
   const hasPlace = (task: Task): boolean =>
-    stateOf(task) >= TaskState.ASSIGNED ? isNodeUp(task) : !task.status?.err || makesRoom;
+    stateOf(task) >= TaskState.ASSIGNED ? isNodeUp(task) : !task.status?.err || makesRoom || endsByItself(task);
   const slots = Map.groupBy(tasks, ({ slot, nodeId }) => slot || nodeId);
   return slots.values().some((slot) => slot.some((task) => isWanted(task) && hasPlace(task) && !loops(task, slot)));
 }
+
+const endsByItself = ({ status }: Task): boolean =>
+  waitAmong(waitsOf(status), 'volume-moving', 'predecessor', 'last-writer') !== undefined;
 
 /** A task with another spec gets a new chance. */
 function loops(task: Task, slot: readonly Task[]): boolean {

@@ -1,11 +1,11 @@
 import { clone, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { stepWaitIn } from '../../../base/containers/task-waits.ts';
+import { remarkKinds, stepKinds, waitAmong, wordsFor } from '../../../base/containers/task-waits.ts';
 import type { Clock, Logger, Timer } from '../../../base/index.ts';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
+import { storedWaits, waitsOf } from '../../../base/swarmkit/waits.ts';
 import type { Store } from '../../store/types.ts';
 import { statusBatchMs } from '../model/sessions.ts';
-import { fewerNodes, newVolume } from '../model/tasks.ts';
 import { isImageFirst } from '../replacement/image-orders.ts';
 
 /**
@@ -65,10 +65,15 @@ export class StatusBatch {
         written.push(taskId);
         const task = transaction.get('task', taskId);
         const status = clone(TaskStatusSchema, reported);
+        const waits = waitsOf(reported);
+        // The scheduler's remark stays while the node reports no error.
+        const isFine = reported.err === '' && reported.state <= TaskState.RUNNING;
+        const remark = isFine ? waitAmong(waitsOf(task?.status), ...remarkKinds) : undefined;
         // Docker's clients show no message.
-        const wait = status.state < TaskState.RUNNING ? stepWaitIn(status.message) : undefined;
-        const isShown = wait !== undefined && isImageFirst(transaction.get('service', task?.serviceId ?? ''));
-        status.err ||= remarkOf(task?.status, reported) || (isShown ? wait : '');
+        const step = status.state < TaskState.RUNNING ? waitAmong(waits, ...stepKinds) : undefined;
+        const shown = remark ?? (step && isImageFirst(transaction.get('service', task?.serviceId ?? '')) && step);
+        status.err ||= shown ? wordsFor(shown) : '';
+        status.waits = storedWaits(remark, ...waits);
         if (task === undefined || !isNews(task.status, status)) continue;
         transaction.update('task', {
           ...task,
@@ -80,12 +85,6 @@ export class StatusBatch {
     for (const taskId of written) this.#pending.delete(taskId);
     this.#writtenAt = this.#clock.elapsed();
   }
-}
-
-/** @returns the scheduler's remark about a task that has not ended. */
-function remarkOf(stored: TaskStatus | undefined, reported: TaskStatus): string {
-  const isRemark = [fewerNodes, newVolume].some((start) => stored?.err.startsWith(start));
-  return stored && isRemark && reported.state <= TaskState.RUNNING ? stored.err : '';
 }
 
 function isNews(stored: TaskStatus | undefined, reported: TaskStatus): boolean {

@@ -168,7 +168,7 @@ function crowding(service: Service, volume: string | undefined): string | undefi
 function misplacement(tx: ReadTransaction, slot: SlotSpec, inventories: Inventories): string | undefined {
   const homes = homesOf(tx, slot, inventories).filter(({ origin }) => origin !== 'preferred');
   const conflict = conflictOf(tx, slot, homes);
-  if (conflict) return `${serviceName(slot.service)}: ${conflict}`;
+  if (conflict) return `${serviceName(slot.service)}: ${conflict.detail}`;
   const nodes = commonNodes(homes).map((id) => tx.get('node', id));
   const [home, node] = [homes[0], nodes[0]];
   if (!home || !node || nodes.some((each) => !each || satisfiesPlacement(each, slot.spec))) return undefined;

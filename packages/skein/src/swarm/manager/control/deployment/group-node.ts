@@ -1,4 +1,5 @@
 /** Chooses one node for all services of a group, before the first of them starts. */
+
 import type { Service, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { Mount_Type } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../../store/index.ts';
@@ -8,10 +9,10 @@ import { dataOf, isMovable, mountsOf, serviceName, stackOf } from '../../data/da
 import type { Sharing } from '../../data/fellows.ts';
 import { type Home, homesOf, ownHome } from '../../data/homes.ts';
 import { isJob, isOnNode, isWanted, satisfiesPlacement } from '../../model/tasks.ts';
-import { availableFilter, noBook } from '../../placement/filters.ts';
+import { DryRun, explainMisfit } from '../../placement/dry-run.ts';
+import { availableFilter } from '../../placement/filters.ts';
 import type { NodeLoad } from '../../placement/node-load.ts';
 import { slotsOf } from '../../placement/planned.ts';
-import { Simulation } from '../../placement/simulation.ts';
 
 /** Further reasons would bury the first ones. */
 const namedObstacles = 3;
@@ -23,26 +24,26 @@ export type GroupChoice = { readonly nodeId: string } | { readonly obstacles: st
 export class GroupNodes {
   readonly #tx: ReadTransaction;
   readonly #inventories: Inventories;
-  readonly #simulation: Simulation;
+  readonly #dryRun: DryRun;
 
   /** @param services all of the deployment. */
   constructor(tx: ReadTransaction, services: readonly Service[], inventories: Inventories, now: number) {
     this.#tx = tx;
     this.#inventories = inventories;
-    this.#simulation = new Simulation(tx, now, { services });
+    this.#dryRun = new DryRun(tx, now, { services });
     // `--prune` removes these before any service is written.
     const stacks = new Set(services.flatMap((service) => stackOf(service) ?? []));
     const dropped = tx
       .list('service')
       .filter((old) => stacks.has(stackOf(old) ?? '') && !services.some(({ id }) => id === old.id));
-    for (const { id } of dropped) this.#simulation.remove(tx.tasksByService(id));
+    for (const { id } of dropped) this.#dryRun.free(tx.tasksByService(id));
   }
 
   /** Counts the tasks of a new service outside the groups, if they have no choice of nodes. */
   reserve(service: Service): void {
-    const loads = this.#simulation.loads.filter(({ node }) => satisfiesPlacement(node, service.spec?.task));
+    const loads = this.#dryRun.loads.filter(({ node }) => satisfiesPlacement(node, service.spec?.task));
     if (this.#tx.get('service', service.id) || isJob(service) || (isMovable(service) && loads.length > 1)) return;
-    for (const load of loads) this.#simulation.put(this.#tasksOf(service), load);
+    for (const load of loads) this.#dryRun.reserve(this.#tasksOf(service), load);
   }
 
   /** @returns whether the deployment adds a service to the group, or changes what one mounts. */
@@ -56,9 +57,9 @@ export class GroupNodes {
     const slots = group.services.flatMap((service) => slotsOf(service));
     const [first, second] = slots;
     if (!first || !second) return false;
-    const task = this.#simulation.taskOf(first);
-    const available = this.#simulation.loads
-      .filter((load) => availableFilter.passes(task, load, { tx, book: noBook }))
+    const task = this.#dryRun.taskOf(first);
+    const available = this.#dryRun.loads
+      .filter((load) => availableFilter.passes(task, load, { tx }))
       .map(({ node }) => node.id);
     const homes = slots.flatMap((slot) => dataOf(tx, slot).map(({ volume }) => ownHome(tx, slot, volume)?.nodeIds[0]));
     if (available.length === 0 || homes.some((id) => id !== undefined && !available.includes(id))) return false;
@@ -76,7 +77,7 @@ export class GroupNodes {
     const most = Math.max(...suitable.map(dataOn));
     const [best] = suitable.filter((load) => dataOn(load) === most).sort((a, b) => a.total - b.total);
     if (!best) return { obstacles: this.#explain(group) };
-    this.#simulation.remove(this.#presentTasks(group));
+    this.#dryRun.free(this.#presentTasks(group));
     const lasting = group.services.filter((service) => !isJob(service));
     for (const task of lasting.flatMap((service) => this.#tasksOf(service))) best.put(task);
     return { nodeId: best.node.id };
@@ -92,8 +93,14 @@ export class GroupNodes {
       this.#dataElsewhere(homes, load) ??
       this.#missingPath(group, load) ??
       this.#memberElsewhere(group, load) ??
-      load.without(present, () => tasks.map((batch) => this.#simulation.refusal(batch, load)).find(Boolean));
-    return new Map(this.#simulation.loads.map((load) => [load, obstacleOn(load)]));
+      load.without(present, () => tasks.map((batch) => this.#misfit(batch, load)).find(Boolean));
+    return new Map(this.#dryRun.loads.map((load) => [load, obstacleOn(load)]));
+  }
+
+  #misfit(tasks: readonly Task[], load: NodeLoad): string | undefined {
+    const misfit = this.#dryRun.reserve(tasks, load);
+    for (const { id } of tasks) load.remove(id);
+    return misfit && explainMisfit(misfit, false);
   }
 
   #dataElsewhere(homes: readonly Home[], { node }: NodeLoad): string | undefined {
@@ -127,7 +134,7 @@ export class GroupNodes {
     const byObstacle = Map.groupBy(this.#obstacles(group), ([, obstacle]) => obstacle);
     const texts = [...byObstacle].map(([obstacle, entries]) => {
       const nodeIds = entries.map(([{ node }]) => node.id);
-      return `${nodeList(this.#tx, nodeIds)}: ${obstacle?.replace(/ on 1 node/, '')}`;
+      return `${nodeList(this.#tx, nodeIds)}: ${obstacle}`;
     });
     return [...texts.slice(0, namedObstacles), ...(texts.length > namedObstacles ? ['…'] : [])].join('; ');
   }
@@ -149,6 +156,6 @@ export class GroupNodes {
   }
 
   #tasksOf(service: Service): Task[] {
-    return slotsOf(service).map((slot) => this.#simulation.taskOf(slot));
+    return slotsOf(service).map((slot) => this.#dryRun.taskOf(slot));
   }
 }

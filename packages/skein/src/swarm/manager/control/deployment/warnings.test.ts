@@ -12,7 +12,7 @@ import {
   TaskState,
 } from '../../../../base/swarmkit/gen/types_pb.js';
 import { isLong, testSeed } from '../../../../base/testing.ts';
-import { isAlive, isWanted, newVolume, stateOf } from '../../model/tasks.ts';
+import { isAlive, isWanted, stateOf } from '../../model/tasks.ts';
 import { serviceSpec, setImage } from '../../testing/cluster.ts';
 import { DeployingSwarm, nodeIds, restartTicks } from '../../testing/deploying-swarm.ts';
 import {
@@ -134,6 +134,7 @@ function randomSpec(name: string, draw: (count: number) => number): ServiceSpec 
   return spec;
 }
 
+const newVolume = 'runs on a new volume: ';
 const stories = isLong ? 2_000 : 40;
 
 test(`in ${stories} stories, as many tasks wait or get a new volume as the command has said`, async () => {

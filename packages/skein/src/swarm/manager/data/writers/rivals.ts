@@ -1,4 +1,5 @@
-import { secondWriter } from '../../../../base/containers/task-waits.ts';
+/** Applies the rule of one writer to the swarm's services and tasks. */
+import type { Wait } from '../../../../base/containers/task-waits.ts';
 import { declarationIn, skeinLabels } from '../../../../base/labels/index.ts';
 import type { Service, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
@@ -123,9 +124,12 @@ export const stopsFirst = (tx: ReadTransaction, slot: SlotSpec, volume: string):
   policyOf(tx, slot.service) === 'wait' ||
   placesOf(tx, slot).some((place) => place.volume === volume && isExclusive(tx, slot.service, place));
 
-/** @param where such as `volume data on node1`. @returns the text for a task that waits. */
-export const explainConflict = (where: string, { objection, arriving, present }: Conflict): string =>
-  `${where} belongs to ${slotName(present)}${secondWriter}: ${remedyFor(objection, arriving, present)}`;
+/** @param where such as `volume data on node1`. */
+export const explainConflict = (where: string, { objection, arriving, present }: Conflict): Wait => ({
+  kind: 'second-writer',
+  service: present.service,
+  detail: `${where} belongs to ${slotName(present)}, and a second writer could destroy it: ${remedyFor(objection, arriving, present)}`,
+});
 
 export const whereIs = (tx: ReadTransaction, { place, nodeId }: Rival): string =>
   describeVolume(place.volume) + (place.reach === 'node' ? ` on ${nodeName(tx, nodeId)}` : '');
@@ -196,7 +200,7 @@ export function rivalsOf(tx: ReadTransaction, slot: SlotSpec, holders: readonly 
 }
 
 /** @returns why the slot cannot go to some nodes, by node. */
-export function barredByWriters(tx: ReadTransaction, slot: SlotSpec | undefined): Map<string, string> {
+export function barredByWriters(tx: ReadTransaction, slot: SlotSpec | undefined): Map<string, Wait> {
   if (!slot || placesOf(tx, slot).length === 0) return new Map();
   const mayObject = (service: Service): boolean =>
     service.id === slot.service.id || [slot.service, service].some((each) => isGuarded(tx, each, { reach: 'node' }));
@@ -204,8 +208,8 @@ export function barredByWriters(tx: ReadTransaction, slot: SlotSpec | undefined)
 }
 
 /** A renamed service keeps off all nodes: on another one, it would start without its data. */
-export function barredBy(tx: ReadTransaction, slot: SlotSpec, rivals: readonly Rival[]): Map<string, string> {
-  const barred = new Map<string, string>();
+function barredBy(tx: ReadTransaction, slot: SlotSpec, rivals: readonly Rival[]): Map<string, Wait> {
+  const barred = new Map<string, Wait>();
   for (const rival of rivals) {
     const { place, nodeId, objection, isEnforced } = rival;
     if (!isEnforced || (place.reach === 'node' && barred.has(nodeId)) || holds(tx, slot, place, nodeId)) continue;

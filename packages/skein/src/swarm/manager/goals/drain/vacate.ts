@@ -12,7 +12,7 @@ import { hasData, serviceName } from '../../data/data.ts';
 import { nameOfSlot, slotKey, slotsOf } from '../../data/slots.ts';
 import { defineCause, isQueued, Pace } from '../../model/replacement.ts';
 import { isAlive, isOnNode, isWanted } from '../../model/tasks.ts';
-import { Simulation } from '../../placement/simulation.ts';
+import { DryRun } from '../../placement/dry-run.ts';
 import { arrivalOf } from '../../replacement/arrival.ts';
 import { replaceNow } from '../../replacement/begin.ts';
 import { callOff, enqueue, failureOf, hasStalled, pausesService } from '../../replacement/queue.ts';
@@ -41,8 +41,9 @@ const viewOf = ({ task, reason }: Stay) => ({ ...nameOfSlot(task), Reason: reaso
 /** @returns the node's tasks that can move, by service, and the others. */
 function sortTasks(tx: ReadTransaction, nodeId: string, now: number) {
   const [moving, staying] = [new Map<Service, Task[]>(), [] as Stay[]];
-  const simulation = new Simulation(tx, now);
-  const others = simulation.loads.filter(({ node }) => node.id !== nodeId);
+  const marked = (node: Node): Node =>
+    node.id === nodeId && node.status ? { ...node, status: { ...node.status, vacatedUntilMs: now + vacateMs } } : node;
+  const dryRun = new DryRun(tx, now, { nodes: tx.list('node').map(marked) });
   const reasonToStay = (service: Service, task: Task): string | undefined => {
     const mode = service.spec?.mode.case;
     const slot = slotsOf(tx, service).get(slotKey(service, task));
@@ -50,11 +51,10 @@ function sortTasks(tx: ReadTransaction, nodeId: string, now: number) {
     if (mode !== 'replicated') return mode === 'global' ? 'its service is global' : 'it belongs to a job';
     if (hasData(tx, task)) return 'it has data';
     if (successorOf(tx, task)?.nodeId) return undefined;
-    const next = simulation.taskOf({ service, slot: task.slot });
-    const choice = simulation.choose(next, others);
-    if ('reason' in choice) return 'no other node can run it';
-    choice.load.put(next);
-    return undefined;
+    dryRun.stop(task);
+    if ('load' in dryRun.schedule({ task: dryRun.taskOf({ service, slot: task.slot }) })) return undefined;
+    dryRun.keep(task);
+    return 'no other node can run it';
   };
   const present = tx.tasksByNode(nodeId).filter((task) => isWanted(task) && isOnNode(task));
   // A fixed order gives the same tasks the room on other nodes in each step.

@@ -40,7 +40,6 @@ const stopPollMs = 50;
 /** How long a move waits for the runs of jobs, which a stop would cut short. */
 const jobsMs = 60 * 60_000;
 const jobPollMs = 250;
-const imageWait = 'waiting for the image: ';
 const installTimeoutMs = 60_000;
 
 interface Running {
@@ -244,9 +243,8 @@ export class Mover implements Disposable {
       const refusal = states.find((each) => each.is === 'refused');
       if (refusal) throw new SkeinError('NotFound', refusal.text);
       const wait = states.find((each) => each.is === 'waiting');
-      this.#change(id, ({ error }) => ({
-        error: wait?.text ? imageWait + wait.text : error.startsWith(imageWait) ? '' : error,
-      }));
+      if (wait?.text) this.#change(id, () => ({ error: `waiting for the image: ${wait.text}`, isWaiting: true }));
+      else this.#change(id, ({ error, isWaiting }) => ({ error: isWaiting ? '' : error }));
       if (!wait) return;
       await delay(clock, wait.againMs, signal);
     }
@@ -259,7 +257,7 @@ export class Mover implements Disposable {
     for (let job = running(); job !== undefined; job = running()) {
       if (clock.elapsed() > deadline)
         throw new SkeinError('Conflict', `job ${job} still runs: move the volume when it has ended`);
-      this.#change(move.id, () => ({ error: `waiting for job ${job} to end` }));
+      this.#change(move.id, () => ({ error: `waiting for job ${job} to end`, isWaiting: true }));
       await delay(clock, jobPollMs, signal);
     }
   }
@@ -280,7 +278,8 @@ export class Mover implements Disposable {
     this.#context.store.update((tx) => {
       const move = movesIn(tx).find((each) => each.id === id);
       if (!move || !isUnderWay(move)) return;
-      const changed = { ...move, ...change(move, tx) };
+      const fields = change(move, tx);
+      const changed = { ...move, ...('error' in fields && { isWaiting: false }), ...fields };
       if (changed.phase !== move.phase || changed.error !== move.error) writeMove(tx, changed);
     });
   }

@@ -1,5 +1,6 @@
 /** Finds what stands in the way of a move before anything is copied, and plans the moves of a drain. */
 
+import { wordsFor } from '../../../../base/containers/task-waits.ts';
 import type { DrainPlan } from '../../../../base/engine-api/index.ts';
 import { hasFeature } from '../../../../base/index.ts';
 import type { VolumeClaim } from '../../../../base/swarmkit/gen/objects_pb.js';
@@ -28,12 +29,13 @@ import { copyIn, type Inventories, wasRemoved } from '../../data/copies.ts';
 import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from '../../data/data.ts';
 import { disagreementOf } from '../../data/disagreement.ts';
 import { type Group, groupOf } from '../../data/groups.ts';
+import { volumesOf } from '../../data/homes.ts';
 import { rollCallObstacle } from '../../data/roll-call.ts';
 import { nameOfSlot } from '../../data/slots.ts';
 import { placedOn } from '../../data/users.ts';
 import { isOnNode, isWanted } from '../../model/tasks.ts';
+import { DryRun, explainMisfit } from '../../placement/dry-run.ts';
 import type { NodeLoad } from '../../placement/node-load.ts';
-import { Simulation } from '../../placement/simulation.ts';
 
 /** A move must not fill the target's disk. It needs a tenth more than it copies, within these bounds. */
 const spare = { least: 16e6, most: 1e9 } as const;
@@ -41,7 +43,7 @@ const spare = { least: 16e6, most: 1e9 } as const;
 export class MovePlanner {
   readonly #tx: ReadTransaction;
   readonly #inventories: Inventories;
-  readonly #simulation: Simulation;
+  readonly #dryRun: DryRun;
   /** By node: the bytes of the moves planned so far. */
   readonly #planned = new Map<string, number>();
 
@@ -52,7 +54,7 @@ export class MovePlanner {
     this.#mayLeave = mayLeave;
     this.#tx = tx;
     this.#inventories = inventories;
-    this.#simulation = new Simulation(tx, now);
+    this.#dryRun = new DryRun(tx, now);
   }
 
   bytesOf({ nodeId, volumes }: Group): number {
@@ -100,14 +102,14 @@ export class MovePlanner {
   reserve(group: Group, to: string): string | undefined {
     const obstacle = this.#hostObstacle(to) ?? this.#filesObstacle(group, to) ?? this.#spaceObstacle(group, to);
     if (obstacle) return obstacle;
-    const load = this.#simulation.loads.find(({ node }) => node.id === to);
+    const load = this.#dryRun.loadOf(to);
     const refusal =
       load &&
-      this.#simulation.put(
-        this.#slotsOf(group).map((slot) => this.#simulation.taskOf(slot)),
+      this.#dryRun.reserve(
+        this.#slotsOf(group).map((slot) => this.#dryRun.taskOf(slot)),
         load,
       );
-    if (refusal) return `${nodeName(this.#tx, to)} does not fit: ${refusal}`;
+    if (refusal) return `${nodeName(this.#tx, to)} does not fit: ${explainMisfit(refusal)}`;
     this.#planned.set(to, (this.#planned.get(to) ?? 0) + this.bytesOf(group));
     return undefined;
   }
@@ -152,7 +154,7 @@ export class MovePlanner {
 
   drain(nodeId: string): DrainPlan {
     const tx = this.#tx;
-    const others = this.#simulation.loads.filter(({ node }) => node.id !== nodeId);
+    const others = this.#dryRun.loads.filter(({ node }) => node.id !== nodeId);
     const claims = claimsIn(tx).all.filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
     const plan: DrainPlan = { Moves: [], Tasks: [], Unused: [], Obstacles: [] };
     // Their tasks could not start on a drained node, and those that follow would leave the data behind.
@@ -176,17 +178,20 @@ export class MovePlanner {
     }
     const unused = claims.filter(({ volume, kind }) => kind === Kind.LOCAL && !planned.has(volume));
     plan.Unused = [...new Set(unused.map(({ volume }) => volume))];
-    for (const task of tx.tasksByNode(nodeId).filter((each) => isOnNode(each) && isWanted(each))) {
+    const present = tx.tasksByNode(nodeId).filter((each) => isOnNode(each) && isWanted(each));
+    for (const task of present) this.#dryRun.stop(task);
+    for (const task of present) {
       const slot = slotSpecOf(tx, task);
       if (!slot) continue;
       plan.Tasks.push(nameOfSlot(task));
       if (dataOf(tx, slot).length > 0) continue;
       const left = this.#leaving(nodeId, [slot]);
       if (left) plan.Obstacles.push(left);
-      const next = this.#simulation.taskOf(slot);
-      const choice = this.#simulation.choose(next, others);
-      if ('load' in choice) choice.load.put(next);
-      else plan.Obstacles.push(`${nameOfSlot(task).Name} can run nowhere else: ${choice.reason}`);
+      // It has no data of its own, so it follows the volumes of others, which move first.
+      const bringsData = volumesOf(tx, slot).length > 0;
+      const choice = this.#dryRun.schedule({ task: this.#dryRun.taskOf(slot), among: others, bringsData });
+      if ('wait' in choice)
+        plan.Obstacles.push(`${nameOfSlot(task).Name} can run nowhere else: ${wordsFor(choice.wait)}`);
     }
     return plan;
   }

@@ -1,4 +1,5 @@
 /** A move's target fitted when the move began. A copy takes long, so the mover asks again before each step. */
+
 import { SkeinError } from '../../../../base/index.ts';
 import type { VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability as Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
@@ -7,7 +8,7 @@ import type { ReadTransaction } from '../../../store/index.ts';
 import { claimsIn, isCurrent, nodeName, slotName } from '../../data/claims.ts';
 import { userOf } from '../../data/data.ts';
 import { isUnfinished, isWanted, templateOf } from '../../model/tasks.ts';
-import { Simulation } from '../../placement/simulation.ts';
+import { DryRun, explainMisfit } from '../../placement/dry-run.ts';
 
 /** @throws SkeinError Conflict if a user has closed the target, Unavailable if it cannot run the tasks at present. */
 export function requireFittingTarget(tx: ReadTransaction, { from, to, volumes }: VolumeMove, now: number): void {
@@ -21,7 +22,7 @@ export function requireFittingTarget(tx: ReadTransaction, { from, to, volumes }:
   if (node.status.state === NodeStatus_State.DOWN) throw new SkeinError('Unavailable', `${name} is down`);
   // After an election or a restart of its daemon, the node is back in a moment.
   const status = { ...node.status, state: NodeStatus_State.READY, message: '' };
-  const simulation = new Simulation(tx, now, { nodes: [{ ...node, status }] });
+  const dryRun = new DryRun(tx, now, { nodes: [{ ...node, status }] });
   const claims = claimsIn(tx)
     .ofNode(from)
     .filter((claim) => isCurrent(claim) && volumes.includes(claim.volume));
@@ -29,10 +30,8 @@ export function requireFittingTarget(tx: ReadTransaction, { from, to, volumes }:
     const service = userOf(tx, claim)?.service;
     const task =
       service && tx.tasksByService(service.id).findLast((each) => each.slot === claim.slot && isWanted(each));
-    return task
-      ? simulation.taskOf({ service: templateOf(service, task, isUnfinished(service)), slot: task.slot })
-      : [];
+    return task ? dryRun.taskOf({ service: templateOf(service, task, isUnfinished(service)), slot: task.slot }) : [];
   });
-  const refusal = simulation.loads.map((load) => simulation.put(tasks, load))[0];
-  if (refusal) throw new SkeinError('Unavailable', `${name} no longer fits: ${refusal}`);
+  const refusal = dryRun.loads.map((load) => dryRun.reserve(tasks, load))[0];
+  if (refusal) throw new SkeinError('Unavailable', `${name} no longer fits: ${explainMisfit(refusal)}`);
 }

@@ -5,13 +5,14 @@ import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../../store/index.ts';
 import { hasData } from '../../data/data.ts';
 import { isUpdating, isWanted, stateOf } from '../../model/tasks.ts';
-import type { Simulation } from '../../placement/simulation.ts';
+import type { DryRun } from '../../placement/dry-run.ts';
+import { place } from '../../placement/place.ts';
 import { isBehind } from '../../replacement/queue.ts';
 
-/** Also moves the tasks in the simulation. @param taskId limits the choice to one task. */
+/** Also moves the tasks in the dry run. @param taskId limits the choice to one task. */
 export function planMoves(
   tx: ReadTransaction,
-  simulation: Simulation,
+  dryRun: DryRun,
   service: Service,
   taskId?: string,
 ): { tasks: Task[]; obstacle: string | undefined } {
@@ -19,7 +20,7 @@ export function planMoves(
   const free = running.filter((task) => !hasData(tx, task));
   const obstacle = obstacleOf(tx, service, running, free);
   const candidates = free.filter(({ id }) => id === (taskId ?? id));
-  return { tasks: obstacle ? [] : displace(simulation, service, candidates), obstacle };
+  return { tasks: obstacle ? [] : displace(dryRun, service, candidates), obstacle };
 }
 
 export const isReplicated = ({ spec }: Service): boolean => spec?.mode.case === 'replicated';
@@ -37,8 +38,8 @@ function obstacleOf(
 }
 
 /** @returns the tasks for which the scheduler knows a strictly better node. */
-function displace(simulation: Simulation, service: Service, tasks: readonly Task[]): Task[] {
-  const { loads } = simulation;
+function displace(dryRun: DryRun, service: Service, tasks: readonly Task[]): Task[] {
+  const { loads } = dryRun;
   const left = Map.groupBy(tasks, ({ nodeId }) => nodeId);
   const displaced: Task[] = [];
   for (;;) {
@@ -47,15 +48,15 @@ function displace(simulation: Simulation, service: Service, tasks: readonly Task
       .sort((a, b) => b.tasksOf(service.id) - a.tasksOf(service.id) || b.total - a.total);
     const task = source && left.get(source.node.id)?.pop();
     if (!source || !task) return displaced;
-    source.remove(task.id);
-    const next = simulation.taskOf({ service, slot: task.slot });
-    const choice = simulation.choose(next, loads);
+    dryRun.stop(task);
+    const next = dryRun.taskOf({ service, slot: task.slot });
+    const choice = place(dryRun, { task: next });
     const target = 'load' in choice ? choice.load : source;
     if ((target.tasksOf(service.id) - source.tasksOf(service.id) || target.total - source.total) < 0) {
-      target.put(next);
+      dryRun.start(next, { load: target, volumes: [] });
       displaced.push(task);
     } else {
-      source.put(task);
+      dryRun.keep(task);
       left.delete(source.node.id);
     }
   }

@@ -4,7 +4,7 @@ import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../sto
 import type { LoopContext, LoopTask } from '../../model/loop.ts';
 import { defineCause, isQueued, Pace } from '../../model/replacement.ts';
 import { isUpdating } from '../../model/tasks.ts';
-import { Simulation } from '../../placement/simulation.ts';
+import { DryRun } from '../../placement/dry-run.ts';
 import { startMs } from '../../replacement/arrival.ts';
 import { enqueue, failureOf } from '../../replacement/queue.ts';
 import { planMoves } from './plan.ts';
@@ -65,7 +65,7 @@ function step(tx: WriteTransaction, now: number): number | undefined {
   };
   if (begunMs === 0) {
     // The task may have ended since the request, or have lost its better node.
-    const { tasks, obstacle } = planMoves(tx, new Simulation(tx, now), service, move.taskId);
+    const { tasks, obstacle } = planMoves(tx, new DryRun(tx, now), service, move.taskId);
     if (obstacle) return fail(obstacle);
     if (tasks.length === 0) return proceed();
     enqueue(tx, service, tasks, rebalancing, now);

@@ -2,11 +2,14 @@
  * For tests: explains why a task may start without a write. An *excuse* is a limit that the guide names. This file reads
  * no claim.
  */
+
+import { waitAmong } from '../../../../base/containers/task-waits.ts';
 import { isRetired } from '../../../../base/containers/volume-identity.ts';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
+import { waitsOf } from '../../../../base/swarmkit/waits.ts';
 import { moveOf } from '../../data/claims.ts';
-import { isOnNode, newVolume, satisfiesPlacement } from '../../model/tasks.ts';
+import { isOnNode, satisfiesPlacement } from '../../model/tasks.ts';
 import type { TestCluster } from '../cluster.ts';
 import type { FakeNodes, FakeVolume } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
@@ -146,7 +149,7 @@ export class Causes {
   #noticeTask(task: Task, before: Task | undefined): void {
     if (task.nodeId === '') return;
     if (before?.nodeId === '') this.#placements.set(keyOf(task), this.#place(task));
-    if (task.status?.err.startsWith(newVolume)) this.#remarked.add(keyOf(task));
+    if (waitAmong(waitsOf(task.status), 'new-volume')) this.#remarked.add(keyOf(task));
   }
 
   #place(task: Task): Placement {

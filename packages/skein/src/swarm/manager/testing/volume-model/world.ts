@@ -167,7 +167,8 @@ export class World extends TestCluster {
       this.#stopContainers();
       for (const task of this.tasks().filter((each) => isOnNode(each) && this.isUp(each.nodeId))) {
         const next = this.#step(task);
-        if (typeof next === 'string') this.store.update((tx) => explainWait(tx, task, this.clock.date(), next));
+        if (typeof next === 'string')
+          this.store.update((tx) => explainWait(tx, task, this.clock.date(), { kind: 'data-node', detail: next }));
         else if (next > stateOf(task)) this.report(task.id, next);
       }
       this.checkFailures();
