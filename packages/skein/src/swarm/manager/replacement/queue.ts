@@ -90,7 +90,9 @@ export function serveQueue(steps: Steps): void {
   const slots = movable();
   turns.follow([...slots.values()]);
   const waiting = open().filter((task) => isQueued(task) && !hasBegun(task));
-  for (const old of waiting.sort((a, b) => b.replacement.phase - a.replacement.phase)) {
+  const rankOf = ({ replacement }: Leaving): number => replacement.cause?.rank ?? 0;
+  // A slot whose image is on its way keeps its turn.
+  for (const old of waiting.sort((a, b) => b.replacement.phase - a.replacement.phase || rankOf(b) - rankOf(a))) {
     const [slot, { cause }] = [slots.get(slotKey(service, old)), old.replacement];
     if (!turns.hasRoom || !slot || !cause || turns.has(slot)) continue;
     const outcome = turns.take(slot, old, cause);

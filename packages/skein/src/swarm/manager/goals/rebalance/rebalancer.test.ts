@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
+import { ImageReport_State as Fetch } from '../../../../base/swarmkit/gen/dispatcher_pb.js';
 import { TaskState, UpdateConfig_UpdateOrder, UpdateConfigSchema } from '../../../../base/swarmkit/gen/types_pb.js';
 import { isWanted } from '../../model/tasks.ts';
 import { startMs } from '../../replacement/arrival.ts';
-import { serviceSpec, TestCluster } from '../../testing/cluster.ts';
+import { serviceSpec, setImage, TestCluster } from '../../testing/cluster.ts';
 
 /** All tasks run on n1, and n2 is empty. */
 function lopsided(replicas: Record<string, number>, { order = UpdateConfig_UpdateOrder.STOP_FIRST } = {}) {
@@ -71,4 +72,15 @@ test('a successor that never starts is given up, and the old task stays', async 
   cluster.run(startMs + 60_000, 30_000);
   assert.match(cluster.control.rebalanceProgress().Error, /has not started yet, after 15 minutes/);
   assert.deepEqual([cluster.running().length, cluster.tasks().filter(isWanted).length], [2, 2]);
+});
+
+test('a task that a refused update has kept in its place does not count as moved', async () => {
+  await using cluster = lopsided({ a: 2 });
+  cluster.fetches = (image) => ({ state: image === 'missing' ? Fetch.FAILED : Fetch.FETCHING, text: 'no such image' });
+  cluster.control.rebalance([], false);
+  cluster.run(1_000);
+  cluster.update(cluster.control.findService('a').id, (spec) => setImage(spec, 'missing'));
+  cluster.run(10_000);
+  assert.deepEqual([cluster.moved(), cluster.running().length], [0, 2]);
+  assert.match(cluster.control.rebalanceProgress().Error, /^cannot move a\.\d: its service or its node has changed/);
 });

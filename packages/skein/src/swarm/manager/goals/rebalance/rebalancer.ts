@@ -3,7 +3,7 @@ import { type RebalanceQueue, RebalanceQueueSchema } from '../../../../base/swar
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
 import type { LoopContext, LoopTask } from '../../model/loop.ts';
 import { defineCause, isQueued, Pace } from '../../model/replacement.ts';
-import { isUpdating } from '../../model/tasks.ts';
+import { isServing, isUpdating } from '../../model/tasks.ts';
 import { DryRun } from '../../placement/dry-run.ts';
 import { startMs } from '../../replacement/arrival.ts';
 import { enqueue, failureOf } from '../../replacement/queue.ts';
@@ -76,5 +76,6 @@ function step(tx: WriteTransaction, now: number): number | undefined {
   if (failure !== undefined) return fail(failure);
   // The queue has its own limits. An update that has overtaken the move has none.
   if (task && isQueued(task)) return undefined;
-  return isUpdating(service) && now < begunMs + startMs ? begunMs + startMs : proceed();
+  if (isUpdating(service) && now < begunMs + startMs) return begunMs + startMs;
+  return task && isServing(task) ? fail('its service or its node has changed meanwhile: try again') : proceed();
 }
