@@ -79,12 +79,13 @@ test('either release leads until the store converts itself, and 0.5.0 then stays
     await eventually('the store is converted', isConverted, patienceMs, 500);
     await assertKept();
   });
-  await context.test('0.5.0 does not start on a manager, and loses nothing', async () => {
+  await context.test('0.5.0 stays outside of the swarm on a manager, says why, and loses nothing', async () => {
     const containers = await run('docker ps -q', 'node3');
-    await assert.rejects(
-      changeVersion(cluster, 'node3', '0.5.0'),
-      /has layout version 5, but this program supports version 4/,
-    );
+    await changeVersion(cluster, 'node3', '0.5.0');
+    const state = () => run("docker info -f '{{.Swarm.LocalNodeState}} {{.Swarm.Error}}'", 'node3');
+    const refusal = /^error .*has layout version 5, but this program supports version 4/;
+    await eventually('0.5.0 says why', async () => refusal.test(await state()), patienceMs, 500);
+    assert.equal(await run('docker ps -q', 'node3'), containers);
     await change('node3', 'current');
     assert.equal(await run('docker ps -q', 'node3'), containers);
     await assertKept();
