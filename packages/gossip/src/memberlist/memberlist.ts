@@ -190,6 +190,15 @@ export class Memberlist {
     return this.#prober.ask(name, address, timeout);
   }
 
+  /** Whether any node answers a ping over TCP in time (ms). Never rejects. */
+  answersStream(address: Address, timeout: number): Promise<boolean> {
+    const ping = { seqNo: 1, node: '', sourceAddr: new Uint8Array(0), sourcePort: 0, sourceNode: '' };
+    return this.#channel.ping(address, ping, timeout).then(
+      () => true,
+      () => false,
+    );
+  }
+
   /** Broadcasts `dead` for a member that is known to be gone. */
   declareDead(name: string): void {
     const member = this.#membership.get(name);

@@ -399,18 +399,24 @@ export class NetworkDB implements AsyncDisposable {
     return this.#link.memberlist.hostAnswers({ host, port: this.address.port });
   }
 
-  /** Whether a living node at a host answers over UDP, however distant it is. Never rejects; takes up to a second. */
-  async answersPing(host: string): Promise<boolean> {
+  /** Whether a living node at a host answers over UDP, however distant it is. Never rejects; takes up to `timeout` ms. */
+  async answersPing(host: string, timeout = LONGEST_ROUND_TRIP): Promise<boolean> {
     const peer = this.#context.peers.all().find(({ address, state }) => address.host === host && state === 'alive');
     if (peer === undefined || !this.#link.isOpen) return false;
-    return this.#link.memberlist.answers(peer.name, peer.address, LONGEST_ROUND_TRIP);
+    return this.#link.memberlist.answers(peer.name, peer.address, timeout);
   }
 
-  /** Whether a host's firewalls admit UDP that its node has not asked for. Takes up to a second. */
-  isUdpOpen(host: string): Promise<boolean> {
+  /** Whether any node at a host answers over TCP. Never rejects; takes up to a second. */
+  async answersStream(host: string): Promise<boolean> {
+    if (!this.#link.isOpen) return false;
+    return this.#link.memberlist.answersStream({ host, port: this.address.port }, LONGEST_ROUND_TRIP);
+  }
+
+  /** Whether a host's firewalls admit UDP that its node has not asked for. Takes up to `timeout` ms. */
+  isUdpOpen(host: string, timeout = LONGEST_ROUND_TRIP): Promise<boolean> {
     const { sockets = systemSockets, bindAddress = '0.0.0.0' } = this.#options;
     const parts = { sockets, keyring: this.#keyring, random: this.#context.random };
-    return answersNewPort(parts, bindAddress, { host, port: this.address.port }, LONGEST_ROUND_TRIP);
+    return answersNewPort(parts, bindAddress, { host, port: this.address.port }, timeout);
   }
 
   /**

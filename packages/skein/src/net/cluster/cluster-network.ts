@@ -335,9 +335,8 @@ export class ClusterNetwork implements AsyncDisposable {
     for (const path of plan.open) await this.#gossipOn(plan, path);
     const { candidate: path } = plan.paths;
     if (path === undefined) return this.progress.tell(plan.change);
-    const gossip = this.#gossips.on(path);
-    const moved = gossip === this.#gossips.current ? undefined : gossip;
-    await this.progress.prove({ nodeId: this.#nodeId, plan, path, overlay: this.#overlay, gossip: moved });
+    const gossips = { gossip: this.#gossips.on(path), presentGossip: this.#gossips.current };
+    await this.progress.prove({ nodeId: this.#nodeId, plan, path, overlay: this.#overlay, ...gossips });
   }
 
   /** @returns why some networks do not have the plan's ends. */

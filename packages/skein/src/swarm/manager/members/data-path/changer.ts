@@ -18,7 +18,7 @@ import { advance, awaitedNodes, participants } from './phases.ts';
 import { exposingNetworks, markEncrypted } from './shared-networks.ts';
 
 const pollMs = 100;
-/** A new leader begins again. Probes take up to 40 s of it. */
+/** A new leader begins again. Probes take about 40 s of it, and wait for daemons that stand still. */
 const phaseTimeoutMs = 120_000;
 /** Between attempts to encrypt for existing services. No node can join during one. */
 const retryMs = 10 * 60_000;
