@@ -3,6 +3,7 @@ import { create } from '@bufbuild/protobuf';
 import { type ServiceSpec, ServiceSpecSchema } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import {
   Mount_Type,
+  PlacementSchema,
   UpdateConfig_FailureAction,
   UpdateConfig_UpdateOrder,
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
@@ -39,6 +40,13 @@ export function specOf(
       rollback: { parallelism: 1n, order },
     }),
   } as ServiceSpec);
+}
+
+/** Without a host, it removes the constraint. */
+export function tieTo(spec: ServiceSpec, host?: { readonly name: string }): ServiceSpec {
+  const constraints = host ? [`node.hostname==${host.name}`] : [];
+  Object.assign(spec.task ?? {}, { placement: create(PlacementSchema, { constraints }) });
+  return spec;
 }
 
 /** It leaves a dead host without its volume. */

@@ -25,18 +25,19 @@ import {
 } from '../../packages/skein/src/swarm/manager/members/data-path/paths.ts';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import { cache, missingImage, specOf, volume } from './application.ts';
+import { meetFailingPulls } from './failing-pulls.ts';
 import type { Host } from './host.ts';
+import { activate, drain, rebalance } from './planned-work.ts';
 import { absent, pathValue } from './rules/changes.ts';
-import { type Excuse, needs, type Outcome, type Request, User } from './user.ts';
-import type { Finding } from './verdicts.ts';
-
-const conflict = 'another command is in its way';
+import { conflict, type Excuse, needs, type Outcome, type Request, User } from './user.ts';
+import { type Cause, causes, type Finding } from './verdicts.ts';
 
 export class Commands extends User {
   readonly #busy = new Set<Host>();
   /** Grows with each command that changes the service. */
   readonly #changes = { web: 0, site: 0 };
   #isRotating = false;
+  #needsAllNodes = false;
 
   readonly all = {
     write: async () => {
@@ -75,10 +76,15 @@ export class Commands extends User {
         using _drained = host.trouble('drained');
         await this.updateNode('drain', host, { availability: NodeSpec_Availability.DRAIN });
         await this.#wait();
-        await this.insist(() => this.updateNode('activate', host, { availability: NodeSpec_Availability.ACTIVE }));
+        await activate(this, host);
         // The tasks are spread unevenly now, so fewer replicas leave gaps between the slots.
         if (this.world.dice.chance(0.4)) await this.#scaleWeb(2);
+        else if (this.world.dice.chance(0.5)) await this.#rebalance();
       }),
+    'drain by command': (wanted?: Host) =>
+      this.#withAllNodes(wanted ?? this.#pickHostOfWriter(), (host) => drain(this, host, 'done')),
+    rebalance: () => this.#rebalance(),
+    'meet failing pulls': (wanted?: Host) => this.meetFailingPulls(wanted),
     // The first host stays a manager, so that the others can always find one.
     'change a role': (wanted?: Host) =>
       this.#withNode(wanted, this.world.hosts.slice(1), (host) => this.#changeRole(host)),
@@ -98,10 +104,23 @@ export class Commands extends User {
     return this.world.read((tx) => tx.list('cluster')[0]);
   }
 
-  #awaitsLeader(withinMs: number): Finding {
-    return (
-      this.world.leaderSince > this.world.now - withinMs && 'the leader is new, and has to hear from the nodes first'
-    );
+  /** The cause is the given one, or any. */
+  meetFailingPulls(wanted?: Host, cause: Cause = this.world.dice.pick(causes) ?? 'update'): Promise<void> {
+    return this.#withAllNodes(wanted, (host) => meetFailingPulls(this, host, cause));
+  }
+
+  /** A drain chooses the nodes for its volumes, and no user would remove one of these meanwhile. */
+  async #withAllNodes(wanted: Host | undefined, command: (host: Host) => Promise<void>): Promise<void> {
+    const { hosts } = this.world;
+    if (this.#needsAllNodes || hosts.some((host) => host.troubledMs(0, 'left') > 0)) return;
+    this.#needsAllNodes = true;
+    await this.#withNode(wanted, hosts, command);
+    this.#needsAllNodes = false;
+  }
+
+  /** `web` may have an update, or an image that never runs. */
+  #rebalance(): Promise<void> {
+    return this.world.dice.chance(0.5) ? rebalance(this, 'steady', 'done') : rebalance(this, 'web');
   }
 
   /** A good image has to arrive, and a broken one has to be rolled back. */
@@ -172,7 +191,7 @@ export class Commands extends User {
         .read(movesIn)
         ?.some((move) => move.to !== target?.nodeId && move.phase < VolumeMove_Phase.DONE);
       if (isMoving || target?.troubledMs(withinMs, 'drained')) return conflict;
-      return needs(target, ...copies())(withinMs) || this.#awaitsLeader(withinMs);
+      return needs(target, ...copies())(withinMs) || world.awaitsLeader(withinMs);
     };
     const others = world.hosts.filter(({ kernel }) => !kernel.running().some(({ service }) => service === 'db'));
     await this.#withNode(wanted, others, async (host) => {
@@ -204,7 +223,7 @@ export class Commands extends User {
       const change = world.read(runningChange);
       const isChanging = change && pathValue(change.to) !== pathValue(path);
 
-      return isChanging ? conflict : needs(...world.hosts)(withinMs) || this.#awaitsLeader(withinMs);
+      return isChanging ? conflict : needs(...world.hosts)(withinMs) || world.awaitsLeader(withinMs);
     });
     const wrong = (): Finding => {
       const { id, phase = 0 } = world.read(lastChange) ?? {};
@@ -235,7 +254,7 @@ export class Commands extends User {
   #mayLeave({ nodeId, manager, kernel }: Host): boolean {
     const isWorker = this.world.read((tx) => tx.get('node', nodeId)?.spec?.desiredRole) === NodeRole.WORKER;
     const isTarget = this.world.read(movesIn)?.some(({ to }) => to === nodeId);
-    return isWorker && !isTarget && !manager && !kernel.volumes.volumes.has(volume);
+    return isWorker && !isTarget && !this.#needsAllNodes && !manager && !kernel.volumes.volumes.has(volume);
   }
 
   async #leaveAndJoin(host: Host): Promise<void> {

@@ -136,6 +136,21 @@ export const faults = {
     await during([host], 'host', ms);
   },
 
+  /** The daemon waits while its tasks move, as under systemd. The others then stop at once. */
+  async shutdown(world, host, note, offMs) {
+    const { nodeId } = host;
+    if (world.shuttingDown.has(nodeId)) return;
+    world.shuttingDown.add(nodeId);
+    using _drained = host.trouble('drained');
+    const announce = (): Promise<void> => host.call((node) => node.announceShutdown());
+    await new User(world).attempt(`${host.name} announces its shutdown`, announce, needs(host));
+    const ms = 5_000 + offMs;
+    note(`is off for ${seconds(ms)}`);
+    host.cutPower(ms);
+    await during([host], 'host', ms);
+    world.shuttingDown.delete(nodeId);
+  },
+
   async watchdog(world, host, note, ms) {
     const [hangsMs, offMs] = [world.dice.between(10_000, 30_000), 15_000 + ms];
     note(`hangs for ${seconds(hangsMs)}, and then is off for ${seconds(offMs)}`);

@@ -6,13 +6,13 @@ import { refuse } from '../../scripts/test/command.ts';
 import { fixedSeedsFile, fixSeed, readFixedSeeds } from '../../scripts/test/fixed-seeds.ts';
 import { plant } from './planted-faults.ts';
 import type { Plan } from './scenario.ts';
-import { Verdicts } from './verdicts.ts';
+import { missedMeetings, Verdicts } from './verdicts.ts';
 
 const options = {
   seed: { type: 'string', multiple: true },
   minutes: { type: 'string' },
   stories: { type: 'boolean' },
-  story: { type: 'string' },
+  story: { type: 'string', multiple: true },
   plant: { type: 'string' },
   verbose: { type: 'boolean' },
   debug: { type: 'boolean' },
@@ -34,7 +34,7 @@ const { reportOf, runSeed, textOf } = await import('./run.ts');
 const { stories } = await import('./stories.ts');
 
 function* wanted(): Generator<{ name: string; seed: number; plan?: Plan }> {
-  const names = values.story === undefined ? Object.keys(stories) : [values.story];
+  const names = values.story ?? Object.keys(stories);
   if (values.stories || values.story !== undefined)
     for (const name of names)
       yield {
@@ -71,7 +71,7 @@ for (const { name, seed, plan } of wanted()) {
 }
 
 // A search that has ended early has a better reason to fail.
-const complaints = isSearch && failures === 0 ? verdicts.complaints() : [];
+const complaints = isSearch && failures === 0 ? [...verdicts.complaints(), ...missedMeetings(counts)] : [];
 if (isSearch) {
   for (const [what, count] of [...counts].sort()) console.log(`${String(count).padStart(8)}  ${what}`);
   console.log([...verdicts.lines(), ...complaints].join('\n'));

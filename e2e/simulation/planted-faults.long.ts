@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, test } from 'node:test';
-import { faultsOfRules } from './planted-faults.ts';
+import { faultsOfPulls, faultsOfRules } from './planted-faults.ts';
 import { type RuleName, rules } from './verdicts.ts';
 
 /** That many runs take about five minutes. A limit in minutes would depend on the machine's speed. */
@@ -17,7 +17,7 @@ async function* simulate(...words: string[]): AsyncGenerator<string> {
 }
 
 /** A planted fault may break other rules first. @returns the lines about broken rules, up to the first about its own. */
-async function search(name: RuleName): Promise<string[]> {
+async function search(name: string, rule: string): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of simulate(
     '--plant',
@@ -25,15 +25,19 @@ async function search(name: RuleName): Promise<string[]> {
     ...Array.from({ length: runs }, (_, run) => `--seed=${run + 1}`),
   )) {
     if (/^seed \d+ breaks/.test(line)) lines.push(line);
-    if (line.includes(`breaks the rule "${rules[name]}"`)) return lines;
+    if (line.includes(`breaks the rule "${rule}"`)) return lines;
   }
   assert.fail(['its rule has not broken', ...lines].join('\n'));
 }
 
 describe(`within ${runs} runs, the search finds a fault that breaks the rule`, { concurrency: 2 }, () => {
-  for (const name of Object.keys(faultsOfRules) as RuleName[])
-    test(rules[name], async (t) => {
-      for (const line of await search(name)) {
+  const faults = [
+    ...(Object.keys(faultsOfRules) as RuleName[]).map((name) => ({ name, rule: rules[name] })),
+    ...Object.keys(faultsOfPulls).map((name) => ({ name, rule: rules.images })),
+  ];
+  for (const { name, rule } of faults)
+    test(`${rule} (${name})`, async (t) => {
+      for (const line of await search(name, rule)) {
         t.diagnostic(line);
         const [, seed = ''] = line.split(' ');
         // Otherwise it is a fault of the product.

@@ -67,6 +67,17 @@ export const faultsOfRules: Record<RuleName, Fault> = {
   restore: ['skein/src/swarm/node/backup.ts', "['node.json', 'keys.json', ", "['node.json', "],
 };
 
+/** Each stops a task although the pull has failed, for causes other than an update. They break the rule of images. */
+export const faultsOfPulls: Record<string, Fault> = {
+  eviction: [`${manager}/replacement/steps.ts`, " && readiness.lacks === 'node';", ';'],
+  queue: [
+    `${manager}/replacement/steps.ts`,
+    'if (stopsAnyway)',
+    "if (stopsAnyway || (pace === Pace.QUEUE && readiness.is === 'refused'))",
+  ],
+  move: [`${manager}/goals/moves/mover.ts`, "if (refusal) throw new SkeinError('NotFound', refusal.text);", ''],
+};
+
 /** Races that the product has had, by the commit that has fixed each. */
 export const oldFaults: Record<string, Fault> = {
   '19db1e5e': ['gossip/src/networkdb/entry-writer.ts', 'if (displaced && writer === owner)', 'if (false)'],
@@ -94,7 +105,7 @@ export const oldFaults: Record<string, Fault> = {
   ],
 };
 
-export const plantedFaults: Record<string, Fault> = { ...faultsOfRules, ...oldFaults };
+export const plantedFaults: Record<string, Fault> = { ...faultsOfRules, ...faultsOfPulls, ...oldFaults };
 
 /** @returns a file of the product with the fault. It ends the process if the name is not listed, or the product has changed there. */
 export function withFault(name: string): { url: string; source: string } {

@@ -6,6 +6,7 @@ import { faults, hit, inject } from './faults.ts';
 import type { Host } from './host.ts';
 import { awaitRows, comeToRest } from './rules/at-rest.ts';
 import { needs } from './user.ts';
+import { causes } from './verdicts.ts';
 import type { World } from './world.ts';
 
 type Fault = keyof typeof faults;
@@ -17,7 +18,7 @@ type Style = (typeof styles)[number];
 const troubleMs = 180_000;
 /** These have several steps on one node, and a fault can come between any two. */
 const ofOneNode: readonly Command[] = ['change a role', 'move the volume'];
-const ofTasks: readonly Command[] = ['update', 'update', 'drain', 'restart the database'];
+const ofTasks: readonly Command[] = ['update', 'update', 'drain', 'drain by command', 'restart the database'];
 /** The swarm works on these for some time after their answer. */
 const withWork: readonly Command[] = [
   'scale',
@@ -35,7 +36,14 @@ const shortFaults: readonly [Fault, number][] = [
   ['partition', 1_500],
 ];
 const ofLostDaemons: readonly Fault[] = ['kill', 'restart', 'crash loop', 'crash at a commit', 'full disk'];
-const ofLostHosts: readonly Fault[] = ['power cut', 'watchdog', 'new address', 'partition', 'cut off at a command'];
+const ofLostHosts: readonly Fault[] = [
+  'power cut',
+  'shutdown',
+  'watchdog',
+  'new address',
+  'partition',
+  'cut off at a command',
+];
 
 /** A run that has everything has no time for anything. So each takes only some of the faults and commands. */
 function someOf<T extends object>({ dice }: World, all: T): (keyof T & string)[] {
@@ -217,6 +225,9 @@ export async function randomStory(world: World, user: Commands): Promise<void> {
   if (style === 'short faults') for (const end = world.now + troubleMs; world.now < end;) await shortFault(world, user);
   // Faults may have left damage that only a later command meets.
   else await calm(world, user, style === 'calm' ? Infinity : 3);
+  // In turn, and with another style each time.
+  const cause = causes[(world.seed + Math.floor(world.seed / styles.length)) % causes.length];
+  await comeToRest(world, [user.meetFailingPulls(undefined, cause)]);
   // Only a leader that is a minute old replaces the keys at once, while the removed node still asks for them.
   if (world.dice.chance(0.3)) await comeToRest(world, [give(world, user, 'leave and join')]);
   world.isGentle = false;

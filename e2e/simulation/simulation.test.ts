@@ -30,10 +30,12 @@ test('the faults that the search has found stay fixed', () => {
   assert.match(simulate(['--stories']), /promotion-and-new-address keeps all rules/);
 });
 
-test('a search without faults prints its counts, and fails because some rules have judged nothing', () => {
+test('a search of one calm run prints its counts, and fails because it has seen too little', () => {
   const printed = simulate(['--seed', '8', '--minutes', '1e-9'], 1);
   assert.match(printed, /^ +[1-9]\d* +0 {2}a command succeeds$/m);
-  assert.match(printed, /^the rule "tasks leave a dead host" has judged nothing/m);
+  assert.match(printed, /^the rule "a backup can be restored" has judged nothing/m);
+  assert.match(printed, /^ +[1-9] {2}failing pulls meet: rollback$/m);
+  assert.match(printed, /^no failing pull has met the cause "/m);
   assert.match(printed, /^1 runs, 0 failed/m);
 });
 

@@ -1,8 +1,9 @@
 /** Faults that the search has found, or would rarely hit. A seed gets another meaning with each change of the code, and a story does not. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
-import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { NodeRole, PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { DataPathChange_Phase } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { type ClusterSpec, NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { DispatcherConfigSchema, NodeRole, PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
@@ -11,6 +12,7 @@ import type { Plan } from './scenario.ts';
 import { storiesOfAddresses } from './stories-of-addresses.ts';
 import { storiesOfRestarts } from './stories-of-restarts.ts';
 import { storiesOfRestores } from './stories-of-restores.ts';
+import { causes, type Finding, missedMeetings } from './verdicts.ts';
 import type { World } from './world.ts';
 
 function lastHost({ hosts }: World): Host {
@@ -43,10 +45,50 @@ const fullDiskWhileSendingTo = (port: number): Plan => ({
   },
 });
 
+/** With long heartbeats, as on an emulated machine, a daemon may stand still for longer than a proof waits for an answer. */
+const pauseInAProof = (pauses: (hosts: readonly Host[]) => readonly Host[]): Plan => ({
+  hosts: 2,
+  managers: 1,
+  async story(world, user) {
+    await user.ask('swarm update --dispatcher-heartbeat 30s', (control) => {
+      const { spec, meta } = control.cluster();
+      const dispatcher = create(DispatcherConfigSchema, { heartbeatPeriod: { seconds: 30n } });
+      const unchanged = { workerToken: false, managerToken: false, unlockKey: false };
+      return control.updateCluster(meta?.version?.index ?? 0n, { ...(spec as ClusterSpec), dispatcher }, unchanged);
+    });
+    await sleep(10_000);
+    await user.ask('swarm update --data-path wireguard', (control) =>
+      control.changeNetwork({ wireguard: true, port: 4789, addressPools: [] }),
+    );
+    const isProving = (): boolean => world.hosts.every(({ kernel }) => kernel.probed.size > 0);
+    for (const end = world.now + 60_000; !isProving() && world.now < end;) await sleep(1);
+    world.check('the story goes as planned', !isProving() && 'the hosts do not probe');
+    // The probes have been answered, and the hosts meet in the new gossip.
+    await sleep(250);
+    await Promise.all(pauses(world.hosts).map((host) => hit(world, 'pause', host, 25_000)));
+    const wrong = (): Finding => {
+      const { phase = 0, error } = world.leader?.manager?.control.dataPathChange().change ?? {};
+      return (
+        phase !== DataPathChange_Phase.DONE && `the change is in the phase ${DataPathChange_Phase[phase]}: ${error}`
+      );
+    };
+    world.check('a proof blames no firewall for a silent daemon', await world.until(wrong, 30_000));
+  },
+});
+
 export const stories: Record<string, Plan> = {
   ...storiesOfAddresses,
   ...storiesOfRestarts,
   ...storiesOfRestores,
+
+  'failing-pulls-meet-each-cause': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      for (const cause of causes) await comeToRest(world, [user.meetFailingPulls(lastHost(world), cause)]);
+      world.check('the story goes as planned', missedMeetings(world.counts).join());
+    },
+  },
 
   releases: {
     hosts: 3,
@@ -263,6 +305,8 @@ export const stories: Record<string, Plan> = {
     },
   },
 
+  'one-daemon-stands-still-in-a-proof': pauseInAProof((hosts) => hosts.slice(1)),
+  'all-daemons-stand-still-in-a-proof': pauseInAProof((hosts) => hosts),
   'full-disk-before-a-new-data-path-sends': fullDiskWhileSendingTo(4789),
   'full-disk-before-an-old-data-path-closes': fullDiskWhileSendingTo(4790),
 };

@@ -47,6 +47,8 @@ const patienceMs = 20_000;
 /** After a fault, connections and sessions have to be opened again. */
 const recoveryMs = 10_000;
 
+export const conflict = 'another command is in its way';
+
 export const needs =
   (...hosts: (Host | undefined)[]): Excuse =>
   (withinMs) =>

@@ -30,6 +30,26 @@ export const rules = {
   restore: 'a backup can be restored',
 } as const;
 
+/** Of replacing a task. Failing pulls have to meet each in a search. */
+export const causes = [
+  'update',
+  'rollback',
+  'drain by command',
+  'drain by availability',
+  'shutdown',
+  'rebalancing',
+  'move',
+  'restart',
+] as const;
+export type Cause = (typeof causes)[number];
+export const meetingWith = (cause: Cause): string => `failing pulls meet: ${cause}`;
+
+/** @returns a line about each meeting that is not among a search's counts. */
+export const missedMeetings = (counts: ReadonlyMap<string, number>): string[] =>
+  causes.flatMap((cause) =>
+    counts.has(meetingWith(cause)) ? [] : `no failing pull has met the cause "${cause}": search longer`,
+  );
+
 export type RuleName = keyof typeof rules;
 /** A text if it applies. */
 export type Finding = string | false | undefined;

@@ -1,7 +1,8 @@
 /** The hosts of a run, and what the scenario and the rules share. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError, systemClock } from '../../packages/skein/src/base/index.ts';
-import type { Task } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import type { Node, Task } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { TaskState } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Manager } from '../../packages/skein/src/swarm/manager/index.ts';
 import { type FakeNode, FakeNodes } from '../../packages/skein/src/swarm/manager/testing/volume-nodes.ts';
@@ -70,6 +71,12 @@ export class World {
   readonly unwanted = new Set<string>();
   /** The tasks whose node has been down, drained or removed, so that the leader may give them up. */
   readonly released = new Set<string>();
+  /** The running tasks whose successors cannot get their image. */
+  readonly irreplaceable = new Set<string>();
+  /** The IDs of the nodes that have announced a shutdown, until their hosts are back. */
+  readonly shuttingDown = new Set<string>();
+  /** Each selects the tasks that an open command moves. */
+  readonly askedToMove = new Set<(task: Task) => boolean>();
   /** Whether the leader has dropped a failover of `cache`, which may have written to a second copy by then. */
   hasDroppedFailover = false;
   /** While this is set, faults are short and come one at a time. Then nothing excuses a command. */
@@ -153,6 +160,21 @@ export class World {
   /** @returns whether no host has had any trouble for so long. */
   isCalm(ms: number): boolean {
     return this.hosts.every((host) => host.troubledMs(ms) === 0);
+  }
+
+  /** @returns whether a user or a shutdown keeps new tasks off a node. */
+  isEmptied({ id, spec }: Node): boolean {
+    return spec?.availability !== NodeSpec_Availability.ACTIVE || this.shuttingDown.has(id);
+  }
+
+  awaitsLeader(withinMs: number): Finding {
+    return this.leaderSince > this.now - withinMs && 'the leader is new, and has to hear from the nodes first';
+  }
+
+  /** Lasts until it is disposed of. */
+  askToMove(selects: (task: Task) => boolean): Disposable {
+    this.askedToMove.add(selects);
+    return { [Symbol.dispose]: () => void this.askedToMove.delete(selects) };
   }
 
   daemonStarted(): void {

@@ -84,6 +84,8 @@ export class Kernel {
   readonly containers = new Map<string, Container>();
   /** Names without the tag `latest`. */
   readonly images = new Set<string>();
+  /** The images that the registry does not give this host, and how many pulls of each have failed. */
+  readonly withheld = new Map<string, { pulls: number }>();
   readonly volumes = new FakeNode();
   /** The containers for which the plugin's volume is mounted. They need not exist yet, or run any more. */
   readonly pluginHolders = new Set<string>();

@@ -119,6 +119,11 @@ const images = inert<Images>({
       );
     }
     if (name.startsWith(missingImage)) throw new SkeinError('NotFound', `manifest for ${name} not found`);
+    const withheld = kernel.withheld.get(name);
+    if (withheld) {
+      withheld.pulls++;
+      throw new SkeinError('Unavailable', 'the registry answers with status 503');
+    }
     kernel.images.add(name);
   },
 });

@@ -36,11 +36,11 @@ function whyUnreachable({ committer: leader }: World, host: Host, node: Node | u
 }
 
 /** docs/operations/managers.md: a node finds a manager with a new address only through those that stayed. */
-function whyAstray(world: World, host: Host): Finding {
+export function whyAstray(world: World, host: Host, withinMs = windowMs): Finding {
   const { committer: leader } = world;
   if (leader === undefined || leader === host || !host.knowsFormerAddressOf(leader)) return false;
   const stayed = world.managers().filter((each) => each !== host && !host.knowsFormerAddressOf(each));
-  const isAstray = stayed.every((each) => each.hasFault(windowMs));
+  const isAstray = stayed.every((each) => each.hasFault(withinMs));
   return isAstray && "it has missed the leader's new address, and each manager that stayed has a fault";
 }
 
@@ -65,16 +65,23 @@ function whySilent(world: World, host: Host, node: Node | undefined): Finding {
 }
 
 /** @returns whether a node's state lets the leader give up its tasks of a service. */
-function releases(node: Node | undefined, service: string): boolean {
+function releases({ shuttingDown }: World, node: Node | undefined, service: string): boolean {
   if (node === undefined || isDrained(node)) return true;
   // Tasks of a global service stay with their node, and those with data stay while their host answers.
-  return service !== 'client' && (['db', 'cache', 'ledger'].includes(service) ? isGone(node) : isDown(node));
+  if (service === 'client') return false;
+  if (service === 'db' || service === 'cache') return isGone(node);
+  return shuttingDown.has(node.id) || (service === 'ledger' ? isGone(node) : isDown(node));
 }
 
 /** @returns whether a user's command may be the reason to end a task. */
-function isAskedFor(tx: ReadTransaction, { serviceId, specVersion, serviceAnnotations }: Task): boolean {
+function isAskedFor(world: World, tx: ReadTransaction, task: Task): boolean {
+  const { serviceId, slot, specVersion, serviceAnnotations } = task;
   const service = tx.get('service', serviceId);
-  const isMoved = serviceAnnotations?.name === 'db' && movesIn(tx).some(isUnderWay);
+  // A command that is called off ends the successor instead.
+  const ofSlot = tx.tasksByService(serviceId).filter((each) => each.slot === slot && slot > 0n);
+  const isMoved =
+    (['db', 'cache'].includes(serviceAnnotations?.name ?? '') && movesIn(tx).some(isUnderWay)) ||
+    world.askedToMove.values().some((selects) => ofSlot.some(selects));
   return service === undefined || (service.specVersion?.index ?? 0n) !== (specVersion?.index ?? 0n) || isMoved;
 }
 
@@ -95,7 +102,8 @@ export function releasedTasks(world: World): Rule {
         const tasks = [...tx.list('task'), ...events.flatMap((event) => givenUpBy(event) ?? [])];
         for (const { id, nodeId, serviceAnnotations } of tasks.filter(({ nodeId }) => nodeId !== '')) {
           const states = [tx.get('node', nodeId), ...nodes.filter((node) => node.id === nodeId)];
-          if (states.some((node) => releases(node as Node, serviceAnnotations?.name ?? ''))) world.released.add(id);
+          if (states.some((node) => releases(world, node as Node, serviceAnnotations?.name ?? '')))
+            world.released.add(id);
         }
         for (const task of events.flatMap((event) => givenUpBy(event) ?? []))
           if (task.serviceAnnotations?.name === 'cache' && isSpare(world, tx, task)) world.hasDroppedFailover = true;
@@ -118,7 +126,7 @@ export function grace(world: World): Rule {
     const container = world.running().find(({ taskId }) => taskId === task.id);
     // Updates of `web` have their own rule.
     if (!container || ['web', 'site', 'job'].includes(container.service)) return;
-    if (world.released.has(task.id) || isSpare(world, tx, task) || isAskedFor(tx, task)) return;
+    if (world.released.has(task.id) || isSpare(world, tx, task) || isAskedFor(world, tx, task)) return;
     world.judge('grace', `the leader gives up ${container.name} on ${container.kernel.machine.name}`);
   }
 

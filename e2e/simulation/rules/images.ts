@@ -8,14 +8,13 @@ import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/in
 import type { Rule, World } from '../world.ts';
 import { givenUpBy, isDown } from './grace.ts';
 
-const takesTasks = (node: Node | undefined): boolean =>
-  node?.spec?.availability === NodeSpec_Availability.ACTIVE &&
-  node.status?.state === NodeStatus_State.READY &&
-  !node.status.unfit;
+const nameOf = ({ serviceAnnotations, slot, id }: Task): string => `${serviceAnnotations?.name}.${slot}.${id}`;
 
 export function images(world: World): Rule {
   /** A commit is reported when it is safe. The store may be seconds ahead by then, and have a node that is back. */
   const reportedDown = new Set<string>();
+  const takesTasks = (node: Node | undefined): boolean =>
+    node?.status?.state === NodeStatus_State.READY && !node.status.unfit && !world.isEmptied(node);
 
   function judge(tx: ReadTransaction, old: Task, next: Task): void {
     const move = next.serviceAnnotations?.name === 'db' ? movesIn(tx).find(isUnderWay) : undefined;
@@ -25,9 +24,17 @@ export function images(world: World): Rule {
     const prepared = !isDrained || takesTasks(tx.get('node', next.preparedNode)) ? next.preparedNode : '';
     const nodeId = prepared || (isDrained ? tx.get('task', next.id)?.nodeId : (move?.to ?? old.nodeId));
     const [host, { image }] = [world.hosts.find((each) => each.nodeId === nodeId), containerOf(next.spec)];
-    const name = `${old.serviceAnnotations?.name}.${old.slot}.${old.id}`;
     if (host)
-      world.judge('images', !host.kernel.images.has(image) && `${name} is given up, and ${host.name} lacks ${image}`);
+      world.judge(
+        'images',
+        !host.kernel.images.has(image) && `${nameOf(old)} is given up, and ${host.name} lacks ${image}`,
+      );
+  }
+
+  function judgeIrreplaceable(tx: ReadTransaction, old: Task): void {
+    const isDrained = tx.get('node', old.nodeId)?.spec?.availability === NodeSpec_Availability.DRAIN;
+    const hasOtherNode = world.hosts.some(({ nodeId }) => nodeId !== old.nodeId && takesTasks(tx.get('node', nodeId)));
+    if (hasOtherNode || !isDrained) world.judge('images', `${nameOf(old)} is given up, and no node can pull its image`);
   }
 
   return {
@@ -40,11 +47,17 @@ export function images(world: World): Rule {
           if (event.table === 'node' && isDown(event.object as Node)) reportedDown.add(event.object.id);
           else if (event.table === 'node') reportedDown.delete(event.object.id);
           const old = givenUpBy(event);
-          if (old === undefined || reportedDown.has(old.nodeId)) continue;
+          if (old === undefined || reportedDown.has(old.nodeId) || world.shuttingDown.has(old.nodeId)) continue;
           const node = tx.get('node', old.nodeId);
           if (old.status?.state !== TaskState.RUNNING || old.jobIteration || !node || isDown(node)) continue;
           const next = created.find(({ serviceId, slot }) => serviceId === old.serviceId && slot === old.slot);
-          if (next) judge(tx, old, next);
+          if (world.irreplaceable.delete(old.id)) judgeIrreplaceable(tx, old);
+          else if (next) judge(tx, old, next);
+        }
+        // A successor may start beside such a task, on its own host.
+        for (const id of world.irreplaceable) {
+          const nodeId = tx.get('task', id)?.nodeId ?? '';
+          if (isDown(tx.get('node', nodeId)) || reportedDown.has(nodeId)) world.irreplaceable.delete(id);
         }
       });
     },

@@ -1,7 +1,6 @@
 /** The job runs once at the start of each minute. */
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { Node, Service, Task } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import type { Container } from '../kernel/kernel.ts';
 import type { Finding } from '../verdicts.ts';
@@ -27,8 +26,7 @@ export function dueRuns(world: World): Rule {
     if (world.leader.troubledMs(0, 'clock') > 0) return "the leader's clock is wrong";
     if (world.running('job').length > 0) return 'the former run has not ended';
     return world.read((tx) => {
-      if (tx.list('node').every(({ spec }) => spec?.availability !== NodeSpec_Availability.ACTIVE))
-        return 'all nodes are drained';
+      if (tx.list('node').every((node) => world.isEmptied(node))) return 'all nodes are drained';
       const isOpen = ({ serviceAnnotations, status, desiredState }: Task): boolean =>
         serviceAnnotations?.name === 'job' &&
         ((status?.state ?? 0) <= TaskState.RUNNING || desiredState === TaskState.READY);
