@@ -1,8 +1,10 @@
 /** Hosts get new addresses at bad moments. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { specOf, tieTo } from './application.ts';
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
+import { comeToRest } from './rules/at-rest.ts';
 import type { Plan } from './scenario.ts';
 
 async function move(host: Host): Promise<void> {
@@ -63,8 +65,11 @@ export const storiesOfAddresses: Record<string, Plan> = {
   'worker-misses-the-new-addresses-of-managers': {
     hosts: 4,
     managers: 3,
-    async story(world) {
+    async story(world, user) {
       const [first, second, third, worker] = world.hosts as [Host, Host, Host, Host];
+      // The leader learns of this task's end before the worker has a session again.
+      const spec = specOf('tied', 1, { labels: { 'skein.failover': 'never' } });
+      await comeToRest(world, [user.createService(tieTo(spec, first))]);
       // An announced restart outlasts the moves, so the worker is not down yet when it returns.
       worker.stop({ isRestart: true, downMs: 70_000 });
       for (const host of [second, third]) await Promise.all([move(host), sleep(30_000)]);

@@ -6,7 +6,7 @@ import type { Host } from '../host.ts';
 import type { Container, Kernel } from '../kernel/kernel.ts';
 import type { Finding } from '../verdicts.ts';
 import type { Rule, World } from '../world.ts';
-import { isDown } from './grace.ts';
+import { isDown, whyAstray } from './grace.ts';
 
 const names = ['steady', 'web', 'site', 'db', 'cache', 'ledger'];
 /** The leader's word reaches a node within the first time. After a fault, a node may need the second for a new session. */
@@ -26,12 +26,17 @@ const addressOf = ({ namespace }: Container): string => namespace?.links[0]?.add
 const clientsOf = (world: World): Container[] =>
   world.running('client').filter(({ taskId }) => !world.unwanted.has(taskId));
 
+/** When each host last knew no address of a working manager. It has no session then, although it has no fault. */
+const astrayAt = new WeakMap<Host, number>();
+
 /** A message from the leader proves that the host has a session, until the next fault. */
 function canHear(world: World, host: Host): boolean {
   const ageMs = world.now - host.kernel.listedAt;
   const quietMs = ageMs < tablesMs ? sessionMs : Math.max(newsMs, Math.min(sessionMs, ageMs - 1));
   const isLed = world.leader?.hasFault(quietMs) === false && world.leaderSince < world.now - quietMs;
-  return isLed && !host.hasFault(quietMs) && !world.lacksQuorum(newsMs);
+  if (whyAstray(world, host, 0)) astrayAt.set(host, world.now);
+  const hasSession = !host.hasFault(quietMs) && (astrayAt.get(host) ?? -Infinity) < world.now - quietMs;
+  return isLed && hasSession && !world.lacksQuorum(newsMs);
 }
 
 /** Facts in the leader's store, and the hosts that have had the time to hear them. */
