@@ -1,8 +1,8 @@
 /** Faults that the search has found, or would rarely hit. A seed gets another meaning with each change of the code, and a story does not. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
-import { DataPathChange_Phase } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
-import { type ClusterSpec, NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { DataPathChange_Phase, type Task } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import { type ClusterSpec, NodeSpec_Availability, type ServiceSpec } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { DispatcherConfigSchema, NodeRole, PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
@@ -87,6 +87,28 @@ export const stories: Record<string, Plan> = {
     async story(world, user) {
       for (const cause of causes) await comeToRest(world, [user.meetFailingPulls(lastHost(world), cause)]);
       world.check('the story goes as planned', missedMeetings(world.counts).join());
+    },
+  },
+
+  // The update must not replace the failover's task while that starts on a new volume.
+  'update-during-a-failover': {
+    hosts: 3,
+    managers: 3,
+    async story(world, user) {
+      const host = world.hosts.find(({ kernel }) => kernel.running().some(({ service }) => service === 'cache')) as Host;
+      const off = hit(world, 'power cut', host, 20_000);
+      const force = ({ task }: ServiceSpec) => Object.assign(task ?? {}, { forceUpdate: BigInt(world.nextNumber()) });
+      const update = () => user.insist(() => user.updateService('update --force', 'cache', force));
+      await update();
+      const isTakenOver = ({ serviceAnnotations, nodeId }: Task): boolean =>
+        serviceAnnotations?.name === 'cache' && nodeId !== '' && nodeId !== host.nodeId;
+      const hasFailedOver = (): boolean | undefined => world.read((tx) => tx.list('task').some(isTakenOver));
+      for (const end = world.now + 15_000; !hasFailedOver() && world.now < end;) await sleep(5);
+      world.check('the story goes as planned', !hasFailedOver() && 'cache does not fail over');
+      await update();
+      await sleep(5_000);
+      world.check('an update lets a failover end', world.hasDroppedFailover && 'the user has to choose a copy');
+      await off;
     },
   },
 

@@ -1,6 +1,7 @@
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { UpdateStatus_UpdateState as State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State, UpdateStatus_UpdateState as State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { hasData } from '../data/data.ts';
 import { currentTask, isGlobal, type Slot, slotsOf, versionOf, wantedTasks } from '../data/slots.ts';
 import { startsFirst } from '../data/update-defaults.ts';
 import {
@@ -14,7 +15,17 @@ import {
   paceOf,
   record,
 } from '../model/replacement.ts';
-import { hasOldSpec, isAlive, isReady, isServing, isUnfinished, isUpdating, stateOf } from '../model/tasks.ts';
+import {
+  createdMs,
+  hasOldSpec,
+  isAlive,
+  isOnNode,
+  isReady,
+  isServing,
+  isUnfinished,
+  isUpdating,
+  stateOf,
+} from '../model/tasks.ts';
 import { stopOthers } from '../replacement/begin.ts';
 import type { Steps } from '../replacement/steps.ts';
 import { canTakeTurn, pacingOf, Turns } from '../replacement/turns.ts';
@@ -29,6 +40,8 @@ const update = defineCause({ name: 'update', rank: 40, pace: Pace.UPDATE, prepar
 const monitorAfterDelayMs = 1_000;
 /** After this time, an old task that was told to stop gets no more requests. */
 const leaveMs = 1_000;
+/** An update waits this long for a failover's task to start. It may be the cure for one that cannot. */
+const failoverMs = 30_000;
 
 /** Updates services' tasks to the current spec, and pauses or rolls back if the new ones fail. */
 export class Rollouts {
@@ -129,12 +142,27 @@ function giveTurns(
       if (stateOf(existing) >= TaskState.RUNNING) wake.add(now);
       continue;
     }
+    if (awaitsFailover(steps, slot, old)) continue;
     const outcome = turns.take(slot, old, update);
     if (outcome.is === 'refused') return outcome.text;
     if (outcome.is === 'waiting') monitor.ahead.add(slot.key);
     else monitor.add(slot, outcome.next.id, stateOf(old) === TaskState.RUNNING ? 'successor' : 'rerun');
   }
   return undefined;
+}
+
+/**
+ * A failover's task may start on a new volume at any moment, and the slot follows it there only if it is still wanted then.
+ * Otherwise the slot has two written copies, and runs nowhere until a user chooses one.
+ */
+function awaitsFailover({ tx, now, wake }: Steps, slot: Slot, task: Task): boolean {
+  const until = createdMs(task) + failoverMs;
+  const isStarting = stateOf(task) >= TaskState.ASSIGNED && stateOf(task) < TaskState.STARTING;
+  const hasLeft = (other: Task): boolean =>
+    other !== task && isOnNode(other) && tx.get('node', other.nodeId)?.status?.state === NodeStatus_State.DOWN;
+  if (now >= until || !isStarting || !slot.tasks.some(hasLeft) || !hasData(tx, task)) return false;
+  wake.add(until);
+  return true;
 }
 
 /** @returns whether a slot has several tasks, or one with an old spec. A queued replacement looks after its own two. */
