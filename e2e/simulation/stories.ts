@@ -2,8 +2,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { DataPathChange_Phase, type Task } from '../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
-import { type ClusterSpec, NodeSpec_Availability, type ServiceSpec } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { DispatcherConfigSchema, NodeRole, PlacementSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import {
+  type ClusterSpec,
+  NodeSpec_Availability,
+  type ServiceSpec,
+} from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import {
+  DispatcherConfigSchema,
+  NodeRole,
+  PlacementSchema,
+} from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { hit } from './faults.ts';
 import type { Host } from './host.ts';
 import { comeToRest } from './rules/at-rest.ts';
@@ -95,7 +103,9 @@ export const stories: Record<string, Plan> = {
     hosts: 3,
     managers: 3,
     async story(world, user) {
-      const host = world.hosts.find(({ kernel }) => kernel.running().some(({ service }) => service === 'cache')) as Host;
+      const host = world.hosts.find(({ kernel }) =>
+        kernel.running().some(({ service }) => service === 'cache'),
+      ) as Host;
       const off = hit(world, 'power cut', host, 20_000);
       const force = ({ task }: ServiceSpec) => Object.assign(task ?? {}, { forceUpdate: BigInt(world.nextNumber()) });
       const update = () => user.insist(() => user.updateService('update --force', 'cache', force));

@@ -17,7 +17,8 @@ const wantedTasks = (tx: ReadTransaction, name: string) =>
 function excuseOf(world: World, tx: ReadTransaction, dead: Host, service: string): Finding {
   if (world.lacksQuorum(recoveryMs) || world.leader?.hasFault(recoveryMs)) return 'the managers cannot commit';
   const others = world.hosts.filter((host) => host !== dead);
-  if (tx.list('node').every((node) => node.id === dead.nodeId || world.isEmptied(node))) return 'all other nodes are drained';
+  if (tx.list('node').every((node) => node.id === dead.nodeId || world.isEmptied(node)))
+    return 'all other nodes are drained';
   const awaitsVolumes = world.leaderSince > world.now - 30_000 && others.some((host) => host.hasFault(recoveryMs));
   if (service === 'cache' && awaitsVolumes) return 'a new leader waits up to 30 s for all nodes to list their volumes';
   const starting = wantedTasks(tx, service).filter(({ status }) => status?.state !== TaskState.RUNNING);
