@@ -87,7 +87,9 @@ class Meeting {
     const [world, user, cause, [first, second]] = [this.#world, this.#user, this.#cause, this.#images];
     const mounts = cause === 'move' ? [{ type: Mount_Type.VOLUME, source: this.#name, target: '/data' }] : [];
     const container = { image: first, mounts };
-    const spec = specOf(this.#name, this.#replicas, { container, startsFirst: world.dice.chance(0.5) });
+    // With `start-first`, a rebalancing that ignored the pull would stop no task.
+    const startsFirst = world.dice.chance(0.5) && cause !== 'rebalancing';
+    const spec = specOf(this.#name, this.#replicas, { container, startsFirst });
     tieTo(spec, this.#host);
     const runs = async (image: string): Promise<boolean> => !(await world.until(() => this.#wrong(image), 60_000));
     if (!(await user.createService(spec)) || !(await runs(first))) return false;
