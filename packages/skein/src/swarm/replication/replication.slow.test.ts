@@ -8,7 +8,9 @@ import { createLogger, silentLogger } from '../../base/index.ts';
 import { NetworkSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { DataKeys } from '../keys/index.ts';
+import { isConverted } from '../store/conversion.ts';
 import { content, writeOldStore } from '../store/testing.ts';
+import { allRows, changeRows, fillAsBefore } from '../store/testing-rows.ts';
 import { openReplication, type Replication, type ReplicationOptions } from './index.ts';
 import { Members } from './members.ts';
 import { SocketNetwork } from './testing/socket-network.ts';
@@ -289,4 +291,16 @@ test('without etcd, a second manager is refused with the remedy, and the first o
   }
   add(a, 'n1');
   assert.equal(a.state, 'alone');
+});
+
+test('etcd takes the conversion of a store with all the claims that it may have', async () => {
+  await using group = new TestGroup();
+  const a = await group.open('a');
+  fillAsBefore(a.store, 300);
+  const rows = changeRows(a.store, { table: 'claim', at: 1, removed: 0, added: 5_700 });
+  const b = await group.join(a, 'b');
+  await a.whileLeading(async () => new AsyncDisposableStack());
+  await eventually('the follower has the tables', () => b.store.view(isConverted), 60_000);
+  assert.deepEqual(b.store.view(allRows), rows);
+  await assert.rejects(a.add('old', soon(), false), /runs Skein 0\.5\.0, which cannot open this swarm's store/);
 });
