@@ -6,13 +6,14 @@ import { Allocator, type LocalRoute, type Quarantine } from './addresses/index.t
 import { upgradeProxyImage } from './control/https.ts';
 import { checkNewProxy } from './control/https-labels.ts';
 import type { Survey } from './data/survey.ts';
-import { BalanceLabels } from './goals/balance-labels.ts';
+import { writerRecorder } from './data/writers/recorder.ts';
+import { balanceLabels } from './goals/balance-labels.ts';
 import { ClaimRecorder } from './goals/claim-recorder.ts';
 import { JobClock } from './goals/cron/index.ts';
-import { ProxyKeeper, ProxyPorts, reconcileProxy } from './goals/https/index.ts';
-import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './goals/index.ts';
-import { Rebalancer } from './goals/rebalance/index.ts';
-import { ForgottenNodesWait, TaskRecall } from './goals/recall.ts';
+import { portKeeper, proxyKeeper, reconcileProxy } from './goals/https/index.ts';
+import { Orchestrator, OrphanKeeper, replacementLog, TaskReaper } from './goals/index.ts';
+import { rebalancer } from './goals/rebalance/index.ts';
+import { forgottenNodesWait, taskRecall } from './goals/recall.ts';
 import { RootRotation } from './members/ca/index.ts';
 import { KeyManager } from './members/keymanager.ts';
 import { Loop, type LoopContext } from './model/loop.ts';
@@ -21,8 +22,6 @@ import { Spares, type Successors } from './replacement/index.ts';
 import { Scheduler } from './replacement/scheduler.ts';
 
 export type { LocalRoute } from './addresses/index.ts';
-
-import { WriterRecorder } from './data/writers/recorder.ts';
 
 export interface ManagerLoopsOptions extends LoopContext {
   /** Recently allocated and freed values, shared with the control. */
@@ -41,27 +40,27 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
   const tasks = [
     // First, so that a task's successor finds its claims.
     new ClaimRecorder(options, options.survey),
-    new TaskRecall(options),
-    new ForgottenNodesWait(options),
+    taskRecall,
+    forgottenNodesWait(options.clock.elapsed()),
     new Orchestrator(options, { successors: options.successors, spares }),
-    new ProxyKeeper(options, (tx) => {
+    proxyKeeper((tx) => {
       reconcileProxy(tx, options, checkNewProxy);
       upgradeProxyImage(tx);
     }),
     // Before the scheduler, so that a task has its redirects when it starts.
-    new ProxyPorts(options),
-    new WriterRecorder(options),
+    portKeeper,
+    writerRecorder,
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine, options.survey),
-    new BalanceLabels(options),
-    new OrphanKeeper(options),
-    new TaskReaper(options),
-    new ReplacementLog(options),
+    balanceLabels,
+    new OrphanKeeper(),
+    new TaskReaper(),
+    replacementLog,
     new KeyManager(options),
-    new RootRotation(options),
-    new JobClock(options),
+    new RootRotation(),
+    new JobClock(),
     spares,
-    new Rebalancer(options),
+    rebalancer,
   ];
   const loops = new AsyncDisposableStack();
   for (const task of tasks) loops.use(new Loop(options, task)).start();

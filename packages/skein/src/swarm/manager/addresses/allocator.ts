@@ -47,9 +47,9 @@ export class Allocator implements LoopTask {
     const isFull = this.#update(store, (tx) => {
       const book = new AddressBook(tx, this.#quarantine);
       this.#networks(tx, failed);
-      const service = this.#services(tx, failed, () => book);
-      this.#tasks(tx, failed, () => book);
-      const node = this.#nodes(tx, failed, () => book);
+      const service = this.#services(tx, failed, book);
+      this.#tasks(tx, failed, book);
+      const node = this.#nodes(tx, failed, book);
       // The events of this commit mark further objects.
       this.#dirty = { service, node };
       this.#isAllDirty = false;
@@ -96,7 +96,7 @@ export class Allocator implements LoopTask {
   }
 
   /** @returns the services that stay dirty. */
-  #services(tx: WriteTransaction, failed: Map<string, PlainWait>, book: () => AddressBook): Set<string> {
+  #services(tx: WriteTransaction, failed: Map<string, PlainWait>, book: AddressBook): Set<string> {
     const left = new Set<string>();
     for (const service of this.#dirtyObjects(tx, 'service')) {
       if (!tx.isFull) attempt(failed, service.id, () => allocateService(tx, service, book));
@@ -106,12 +106,12 @@ export class Allocator implements LoopTask {
   }
 
   /** @returns the nodes that stay dirty. */
-  #nodes(tx: WriteTransaction, failed: Map<string, PlainWait>, book: () => AddressBook): Set<string> {
+  #nodes(tx: WriteTransaction, failed: Map<string, PlainWait>, book: AddressBook): Set<string> {
     const left = new Set<string>();
     const awaited = awaitedNetworks(tx);
     for (const node of this.#dirtyObjects(tx, 'node')) {
       const result = tx.isFull ? undefined : allocateNode(tx, node, (id) => awaited.has(id), book);
-      if (result?.full) failed.set(node.id, { kind: 'no-address', detail: book().describeFull(result.full) });
+      if (result?.full) failed.set(node.id, { kind: 'no-address', detail: book.describeFull(result.full) });
       if (!result || result.full || result.lingers) left.add(node.id);
     }
     return left;
@@ -128,7 +128,7 @@ export class Allocator implements LoopTask {
     }
   }
 
-  #tasks(tx: WriteTransaction, failed: Map<string, PlainWait>, book: () => AddressBook): void {
+  #tasks(tx: WriteTransaction, failed: Map<string, PlainWait>, book: AddressBook): void {
     for (const task of tx.unassignedTasks()) {
       if (tx.isFull) return;
       if (stateOf(task) !== TaskState.NEW || !isWanted(task)) continue;

@@ -25,7 +25,7 @@ const allocatedMessage = 'pending task scheduling';
  * Allocates a new task's endpoint and addresses and makes it PENDING. @throws RpcError with the reason if that is not
  * possible now. The task is unchanged then.
  */
-export function allocateTask(tx: WriteTransaction, stored: Task, now: number, book: () => AddressBook): void {
+export function allocateTask(tx: WriteTransaction, stored: Task, now: number, book: AddressBook): void {
   const task = { ...stored };
   const service = task.serviceId === '' ? undefined : tx.get('service', task.serviceId);
   if (service) {
@@ -46,10 +46,7 @@ export function allocateTask(tx: WriteTransaction, stored: Task, now: number, bo
     wanted.push({ network, config });
   }
   for (const network of proxyNetworksOf(tx, task.spec)) wanted.push({ network });
-  const overlays = book();
-  task.networks = overlays.allOrNothing(() =>
-    wanted.map(({ network, config }) => attachmentOf(tx, network, config, overlays)),
-  );
+  task.networks = book.allOrNothing(() => wanted.map(({ network, config }) => attachmentOf(tx, network, config, book)));
   for (const each of task.networks)
     each.aliases = aliasesOn(each.network?.id ?? '', each.aliases, task.serviceAnnotations);
   setStatus(task, now, TaskState.PENDING, allocatedMessage);
@@ -109,12 +106,10 @@ const networksOf = new WeakMap<Node, ReadonlyMap<string, Network>>();
 
 /** @returns the networks that a node is attached to, by ID, as the node was told about them. */
 export function attachedNetworks(node: Node): ReadonlyMap<string, Network> {
-  const known = networksOf.get(node);
-  if (known) return known;
-  const networks = new Map<string, Network>();
-  for (const { network } of node.attachments) if (network) networks.set(network.id, network);
-  networksOf.set(node, networks);
-  return networks;
+  return networksOf.getOrInsertComputed(
+    node,
+    () => new Map(node.attachments.flatMap(({ network }) => (network ? [[network.id, network]] : []))),
+  );
 }
 
 /** @returns a task's overlay networks. */
@@ -132,15 +127,12 @@ export function allocateNode(
   tx: WriteTransaction,
   node: Node,
   isAwaited: (networkId: string) => boolean,
-  book: () => AddressBook,
+  book: AddressBook,
 ): { full: Network | undefined; lingers: boolean } {
   const wanted = new Set<string>();
   const ingress = findIngress(tx);
   if (ingress) wanted.add(ingress.id);
-  for (const task of tx.tasksByNode(node.id)) {
-    if (!isOnNode(task)) continue;
-    for (const { network } of task.networks) if (network && isOverlay(network)) wanted.add(network.id);
-  }
+  for (const { id } of tx.tasksByNode(node.id).filter(isOnNode).flatMap(overlayNetworks)) wanted.add(id);
   const kept: NetworkAttachment[] = [];
   let lingers = false;
   for (const attachment of node.attachments) {
@@ -148,7 +140,7 @@ export function allocateNode(
     if (wanted.has(id) || isAwaited(id)) {
       kept.push(attachment);
       lingers ||= !wanted.has(id);
-    } else book().freeze(id);
+    } else book.freeze(id);
   }
   return { full: attach(tx, node, kept, wanted, book), lingers };
 }
@@ -157,7 +149,7 @@ export function allocateNode(
  * Gives a node load-balancer addresses for a task that was just scheduled there. The scheduler has checked that they
  * are available.
  */
-export function allocateNodeFor(tx: WriteTransaction, node: Node, task: Task, book: () => AddressBook): void {
+export function allocateNodeFor(tx: WriteTransaction, node: Node, task: Task, book: AddressBook): void {
   attach(tx, node, node.attachments, new Set(overlayNetworks(task).map(({ id }) => id)), book);
 }
 
@@ -170,14 +162,14 @@ function attach(
   node: Node,
   kept: readonly NetworkAttachment[],
   networkIds: ReadonlySet<string>,
-  book: () => AddressBook,
+  book: AddressBook,
 ): Network | undefined {
   const added: NetworkAttachment[] = [];
   let full: Network | undefined;
   for (const id of networkIds.difference(attachedNetworks(node))) {
     const network = tx.get('network', id);
     if (!network) continue;
-    const address = book().takeForNode(network);
+    const address = book.takeForNode(network);
     if (address) added.push(create(NetworkAttachmentSchema, { network, addresses: [address] }));
     else full ??= network;
   }

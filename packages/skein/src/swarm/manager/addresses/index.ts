@@ -23,7 +23,6 @@ export {
   type NetworkAllocationOptions,
   networkName,
   predefinedLabel,
-  proxyNetworksOf,
 } from './networks.ts';
 export { addressPools, checkAddressPools, defaultAddressPools, defaultSubnetSize, withFurtherPools } from './pools.ts';
 export { isIngressPort, publishesThroughIngress } from './ports.ts';

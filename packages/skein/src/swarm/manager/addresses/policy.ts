@@ -13,9 +13,7 @@ const cached = new WeakMap<Service | Network, Rules>();
 
 export function rulesOf(object: Service | Network): Rules {
   const kind = object.$typeName.endsWith('.Service') ? 'service' : 'network';
-  const rules = cached.get(object) ?? readLabels(kind, nameOf(object), labelsOf(object)).rules;
-  cached.set(object, rules);
-  return rules;
+  return cached.getOrInsertComputed(object, () => readLabels(kind, nameOf(object), labelsOf(object)).rules);
 }
 
 export function networkIdsOf(service: Service | undefined): string[] {

@@ -64,38 +64,38 @@ function overlaysOf(tx: ReadTransaction, service: Service): Network[] {
  * Allocates a service's endpoint: published ports, and one virtual IP per overlay network and family, IPv4 first. It
  * keeps what it has. @throws RpcError if a network is missing or full, or no port is left.
  */
-export function allocateService(tx: WriteTransaction, service: Service, book: () => AddressBook): void {
+export function allocateService(tx: WriteTransaction, service: Service, book: AddressBook): void {
   const endpoint = create(EndpointSchema, {
     spec: clone(EndpointSpecSchema, service.spec?.endpoint ?? create(EndpointSpecSchema)),
     ...separatePorts(allocatePorts(tx, service)),
     virtualIps: virtualIps(tx, service, book),
   });
   if (service.endpoint && equals(EndpointSchema, endpoint, service.endpoint)) return;
-  for (const { networkId } of service.endpoint?.virtualIps ?? []) book().freeze(networkId);
+  for (const { networkId } of service.endpoint?.virtualIps ?? []) book.freeze(networkId);
   const changed = clone(ServiceSchema, service);
   changed.endpoint = endpoint;
   tx.update('service', changed);
 }
 
-function virtualIps(tx: ReadTransaction, service: Service, book: () => AddressBook): Endpoint_VirtualIP[] {
+function virtualIps(tx: ReadTransaction, service: Service, book: AddressBook): Endpoint_VirtualIP[] {
   if (service.spec?.endpoint?.mode === EndpointSpec_ResolutionMode.DNSRR) return [];
   const had = service.endpoint?.virtualIps ?? [];
   const take = (network: Network): Endpoint_VirtualIP[] => {
     const kept = had.filter(({ networkId }) => networkId === network.id);
     if (kept.length > 0) return kept;
     const wanted = chosenOn(network, service.spec);
-    const addresses = book().take(network, 'virtual IP', { wanted });
+    const addresses = book.take(network, 'virtual IP', { wanted });
     if (!addresses && wanted.length > 0)
       throw new RpcError(
         'FailedPrecondition',
         `virtual IP ${wanted.join(', ')} of network ${networkName(network)} is in use`,
       );
-    if (!addresses) throw new RpcError('ResourceExhausted', book().describeFull(network));
+    if (!addresses) throw new RpcError('ResourceExhausted', book.describeFull(network));
     return addresses.map((addr) => create(Endpoint_VirtualIPSchema, { networkId: network.id, addr }));
   };
   const networks = overlaysOf(tx, service);
   if (networks.every(({ id }) => had.some(({ networkId }) => networkId === id))) return networks.flatMap(take);
-  return book().allOrNothing(() => networks.flatMap(take));
+  return book.allOrNothing(() => networks.flatMap(take));
 }
 
 /** @returns the virtual IPs that the service's label requests on a network, or else those that the network reserves for it. */

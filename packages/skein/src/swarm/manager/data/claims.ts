@@ -47,20 +47,17 @@ export interface Claims {
 /** Stored lists never change. */
 const indexes = new WeakMap<readonly VolumeClaim[], Claims>();
 
-export function claimsIn(tx: ReadTransaction): Claims {
-  const all = tx.rows('claim');
-  const known = indexes.get(all);
-  if (known) return known;
+export const claimsIn = (tx: ReadTransaction): Claims => indexes.getOrInsertComputed(tx.rows('claim'), indexOf);
+
+function indexOf(all: readonly VolumeClaim[]): Claims {
   const [bySlot, byVolume] = [Map.groupBy(all, slotName), Map.groupBy(all, ({ volume }) => volume)];
   const byNode = Map.groupBy(all, ({ nodeId }) => nodeId);
-  const claims: Claims = {
+  return {
     all,
     ofSlot: (service, slot) => bySlot.get(slotName({ service, slot })) ?? [],
     ofVolume: (volume) => byVolume.get(volume) ?? [],
     ofNode: (nodeId) => byNode.get(nodeId) ?? [],
   };
-  indexes.set(all, claims);
-  return claims;
 }
 
 /** @returns the claims on one node's copy. */

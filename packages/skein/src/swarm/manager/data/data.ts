@@ -21,6 +21,8 @@ export interface SlotSpec {
   readonly spec: TaskSpec | undefined;
 }
 
+type SlotVolume = Pick<VolumeClaim, 'service' | 'slot' | 'volume'>;
+
 export interface Datum {
   /** The volume's name, or the source of a bind mount. */
   readonly volume: string;
@@ -86,9 +88,15 @@ export function roleOf(mount: Mount, { service, spec }: SlotSpec): Role {
   return service.spec?.mode.case === 'replicatedJob' ? Role.JOB : Role.WRITER;
 }
 
+export const currentClaims = (tx: ReadTransaction, { service, slot }: Omit<SlotSpec, 'spec'>): VolumeClaim[] =>
+  claimsIn(tx).ofSlot(serviceName(service), slot).filter(isCurrent);
+
+export const anonymousOf = (tx: ReadTransaction, slot: Omit<SlotSpec, 'spec'>): VolumeClaim[] =>
+  currentClaims(tx, slot).filter(({ serviceId }) => serviceId === slot.service.id);
+
 /** @returns what the slot mounts and could be data, with its anonymous volumes. */
 export function mountedBy(tx: ReadTransaction, slot: SlotSpec): Datum[] {
-  const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
+  const own = currentClaims(tx, slot);
   const named = mountsOf(slot.spec).flatMap((mount) => {
     const volume = sourceOf(mount, slot);
     const kind = volume === undefined ? undefined : kindOnNodes(tx, slot, mount, volume, own);
@@ -130,18 +138,14 @@ const isWrittenByOthers = (tx: ReadTransaction, { service }: SlotSpec, path: str
   );
 
 /** @returns whether the claim's service still writes to that volume or path. */
-export function stillWrites(tx: ReadTransaction, claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>): boolean {
+export function stillWrites(tx: ReadTransaction, claim: SlotVolume): boolean {
   const service = tx.findByName('service', claim.service);
   const slot = service && { service, slot: claim.slot, spec: service.spec?.task };
   return mountsOf(slot?.spec).some((mount) => slot && !mount.readOnly && sourceOf(mount, slot) === claim.volume);
 }
 
 /** @returns whether a claim on a path concerns a mount of `path`. */
-export function countsFor(
-  tx: ReadTransaction,
-  claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>,
-  path: string,
-): boolean {
+export function countsFor(tx: ReadTransaction, claim: SlotVolume, path: string): boolean {
   const mounts = mountsOf(tx.findByName('service', claim.service)?.spec?.task);
   const target = mounts.find(({ source }) => source === claim.volume)?.target ?? '';
   if (!holdsData(claim.volume, target)) return false;
@@ -157,10 +161,7 @@ export const dataOf = (tx: ReadTransaction, slot: SlotSpec): Datum[] =>
   mountedBy(tx, slot).filter(({ kind }) => ties(tx, kind, slot.service));
 
 /** @returns the slot with the current spec, if that still mounts the volume. */
-export function userOf(
-  tx: ReadTransaction,
-  claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>,
-): SlotSpec | undefined {
+export function userOf(tx: ReadTransaction, claim: SlotVolume): SlotSpec | undefined {
   const service = tx.findByName('service', claim.service);
   const slot = service && { service, slot: claim.slot, spec: service.spec?.task };
   return slot && dataOf(tx, slot).some(({ volume }) => volume === claim.volume) ? slot : undefined;

@@ -28,7 +28,16 @@ import {
   State,
 } from './claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories, wasRemoved } from './copies.ts';
-import { type Datum, dataOf, kindOf, mountsOf, type SlotSpec, serviceName, waitsByDefault } from './data.ts';
+import {
+  currentClaims,
+  type Datum,
+  dataOf,
+  kindOf,
+  mountsOf,
+  type SlotSpec,
+  serviceName,
+  waitsByDefault,
+} from './data.ts';
 import { hostsOf } from './guests.ts';
 import { isSlot, type PlacedWith } from './users.ts';
 import { stopsFirst } from './writers/rivals.ts';
@@ -48,7 +57,7 @@ export interface Situation {
 
 export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string): ExpectedVolume[] {
   const { tx } = situation;
-  const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
+  const own = currentClaims(tx, slot);
   const hosts = hostsOf(tx, slot, situation.placed, situation.inventories);
   return dataOf(tx, slot).flatMap((datum) => {
     const { volume, kind, role } = datum;

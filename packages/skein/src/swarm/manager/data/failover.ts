@@ -11,9 +11,9 @@ import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../..
 import { type Fence, type Mount, Mount_Type, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { messages } from '../model/sessions.ts';
-import { isOnNode, isWanted, satisfiesPlacement } from '../model/tasks.ts';
+import { isDown, isDrained, isOnNode, isSameSlot, isWanted, satisfiesPlacement } from '../model/tasks.ts';
 import { nodeName, slotName } from './claims.ts';
-import { dataOf, hasData, policyOf, slotSpecOf } from './data.ts';
+import { dataOf, hasData, mountsOf, policyOf, slotSpecOf } from './data.ts';
 import { hasOnlyUnnamedData } from './leaving.ts';
 import { unmetNeed } from './needs.ts';
 import { writesToPlugin } from './plugins.ts';
@@ -48,19 +48,14 @@ function failoverOf(service: Service, task: Task): Policy {
 function writesData(spec: TaskSpec | undefined): boolean {
   const outlives = ({ type, source, readOnly }: Mount) =>
     !readOnly && type !== Mount_Type.TMPFS && !(type === Mount_Type.VOLUME && source === '');
-  return spec?.runtime.case === 'container' && spec.runtime.value.mounts.some(outlives);
+  return mountsOf(spec).some(outlives);
 }
 
 /** @returns whether the task only needs its node back: the node is down, but may still run the task. */
 export function isUnreachable(tx: ReadTransaction, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
-  return (
-    node?.status?.state === NodeStatus_State.DOWN &&
-    node.spec?.availability !== NodeSpec_Availability.DRAIN &&
-    isWanted(task) &&
-    isOnNode(task) &&
-    satisfiesPlacement(node, task.spec)
-  );
+  if (!node || !isDown(node) || isDrained(node)) return false;
+  return isWanted(task) && isOnNode(task) && satisfiesPlacement(node, task.spec);
 }
 
 /** @returns whether an unreachable task may be replaced now. */
@@ -89,17 +84,14 @@ export function everFailsOver(tx: ReadTransaction, service: Service, task: Task)
 export function mayLeaveDownNode(tx: ReadTransaction, service: Service, task: Task, node: Node): boolean {
   const policy = failoverOf(service, task);
   if (node.status?.hostAnswers) return false;
-  if (policy === 'never')
-    return !tx
-      .tasksByNode(node.id)
-      .some((old) => isOnNode(old) && old.serviceId === service.id && old.slot === task.slot);
+  if (policy === 'never') return !tx.tasksByNode(node.id).some((old) => isOnNode(old) && isSameSlot(old, task));
   return policy === 'fast' || hasMissedHeartbeats(tx, { nodeId: node.id });
 }
 
 /** @returns whether to stop waiting for a stopping task, because its node is not expected to report. */
 export function isGivenUp(tx: ReadTransaction, service: Service, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
-  if (node && node.status?.state !== NodeStatus_State.DOWN) return false;
+  if (node && !isDown(node)) return false;
   return failoverOf(service, task) === 'fast' || hasMissedHeartbeats(tx, task);
 }
 
@@ -123,8 +115,8 @@ function fenceOf(tx: ReadTransaction, { id, nodeId }: Task): Fence | undefined {
 export function hasStoppedWriting(tx: ReadTransaction, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
   if (!node) return true;
-  if (node.status?.state !== NodeStatus_State.DOWN) return false;
-  const isConfirmed = node.spec?.availability === NodeSpec_Availability.DRAIN && !node.status.hostAnswers;
+  if (!isDown(node)) return false;
+  const isConfirmed = isDrained(node) && !node.status?.hostAnswers;
   return isConfirmed || fenceOf(tx, task)?.isClosed === true;
 }
 

@@ -2,7 +2,19 @@
 import type { Task, VolumeClaim, VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isOnNode } from '../model/tasks.ts';
-import { asStale, claimsIn, isCurrent, isPath, Kind, Need, newClaim, State, slotName, writeClaims } from './claims.ts';
+import {
+  asStale,
+  claimsIn,
+  claimsOn,
+  isCurrent,
+  isPath,
+  Kind,
+  Need,
+  newClaim,
+  State,
+  slotName,
+  writeClaims,
+} from './claims.ts';
 import { mountedBy, slotSpecOf, userOf } from './data.ts';
 
 export interface Group {
@@ -99,14 +111,7 @@ export function rehomeAll(
   { volumes, from, to, generation }: Pick<VolumeMove, 'volumes' | 'from' | 'to' | 'generation'>,
   state: State.MOVED | State.GIVEN_UP,
 ): void {
-  const claims = volumes
-    .flatMap((volume) => claimsIn(tx).ofVolume(volume))
-    .filter((claim) => claim.nodeId === from && isCurrent(claim));
-  rehome(
-    tx,
-    { nodeId: from, volumes, claims },
-    to,
-    state,
-    ofGeneration(generation, state === State.MOVED ? Need.CREATED : Need.CHOSEN),
-  );
+  const claims = volumes.flatMap((volume) => claimsOn(tx, volume, from)).filter(isCurrent);
+  const need = state === State.MOVED ? Need.CREATED : Need.CHOSEN;
+  rehome(tx, { nodeId: from, volumes, claims }, to, state, ofGeneration(generation, need));
 }

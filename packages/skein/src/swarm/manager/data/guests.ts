@@ -4,9 +4,9 @@ import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isJob, satisfiesPlacement } from '../model/tasks.ts';
 import { hasRun } from './adoption.ts';
-import { claimsIn, describeVolume, isCurrent, isPath, Kind, nodeList, Role } from './claims.ts';
+import { describeVolume, isPath, Kind, nodeList, Role } from './claims.ts';
 import type { Inventories } from './copies.ts';
-import { dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName, stillWrites } from './data.ts';
+import { currentClaims, dataOf, kindOf, mountsOf, policyOf, type SlotSpec, stillWrites } from './data.ts';
 import { contains } from './paths.ts';
 import type { PlacedWith } from './users.ts';
 import { nodesOf, type Source, whereIs } from './whereabouts.ts';
@@ -41,9 +41,7 @@ function hostAmong(
   inventories: Inventories | undefined,
 ): Host | undefined {
   const { service, spec } = slot;
-  const own = claimsIn(tx)
-    .ofSlot(serviceName(service), slot.slot)
-    .find((claim) => claim.volume === volume && isCurrent(claim));
+  const own = currentClaims(tx, slot).find((claim) => claim.volume === volume);
   // Each job keeps the copy that only jobs have written.
   if (own?.role === Role.JOB && sources.every(({ role }) => role === Role.JOB)) return undefined;
   const at = (nodeIds: readonly string[]): Host => ({ volume, nodeIds, origin: 'host' });
@@ -93,10 +91,7 @@ function absentOn(tx: ReadTransaction, service: Service, nodeId: string): Omit<H
   const mounts = policyOf(tx, service) === 'follow' ? [] : mountsOf(service.spec?.task);
   return mounts
     .filter((mount) => kindOf(tx, mount) === Kind.LOCAL && (mount.readOnly || isJob(service)))
-    .map(({ source: volume }) => ({
-      volume,
-      nodeIds: nodesOf(whereIs(tx, { volume, asker: service })),
-    }))
+    .map(({ source: volume }) => ({ volume, nodeIds: nodesOf(whereIs(tx, { volume, asker: service })) }))
     .find(({ nodeIds }) => nodeIds.length > 0 && !nodeIds.includes(nodeId));
 }
 

@@ -2,13 +2,23 @@
 import type { PlainWait } from '../../../base/containers/task-waits.ts';
 import { stackLabel } from '../../../base/policy/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isJob, isOnNode, satisfiesPlacement } from '../model/tasks.ts';
+import { isDown, isJob, isOnNode, satisfiesPlacement } from '../model/tasks.ts';
 import { askUser, decision } from './cases.ts';
-import { claimsIn, describeVolume, isCurrent, isPath, isStale, kinds, nodeList, nodeName, Role } from './claims.ts';
+import { claimsIn, describeVolume, isPath, isStale, kinds, nodeList, nodeName, Role } from './claims.ts';
 import { type Copy, copiesOf, type Inventories } from './copies.ts';
-import { bindsOf, dataOf, mountsOf, type SlotSpec, serviceName, shares, stackOf, stillWrites, ties } from './data.ts';
+import {
+  bindsOf,
+  currentClaims,
+  dataOf,
+  mountsOf,
+  type SlotSpec,
+  serviceName,
+  shares,
+  stackOf,
+  stillWrites,
+  ties,
+} from './data.ts';
 import { fellowWriters, nodesOfFellows, sharedWith } from './fellows.ts';
 import { explainSeveral, type Host, hostsOf } from './guests.ts';
 import { nodesWithServer, onServers } from './servers.ts';
@@ -32,16 +42,14 @@ export interface Home {
 /** @returns the volumes and paths that decide about a slot's node. */
 export function volumesOf(tx: ReadTransaction, slot: SlotSpec): string[] {
   const own = dataOf(tx, slot).map(({ volume }) => volume);
-  const claims = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot);
-  const hasNode = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
+  const hasNode = currentClaims(tx, slot).some((claim) => own.includes(claim.volume));
   // A project's files are often on one node only. Elsewhere the task would fail, and its new volumes would keep it there.
   const paths = isJob(slot.service) || (shares(slot.service) && !hasNode) ? bindsOf(slot) : [];
   return [...new Set([...own, ...(hasNode ? [] : sharedWith(tx, slot.service)), ...paths, ...onServers(tx, slot)])];
 }
 
-export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume: string): Home | undefined {
-  const claims = claimsIn(tx).ofSlot(serviceName(service), slot);
-  const claim = claims.find((each) => each.volume === volume && isCurrent(each));
+export function ownHome(tx: ReadTransaction, slot: SlotSpec, volume: string): Home | undefined {
+  const claim = currentClaims(tx, slot).find((each) => each.volume === volume);
   return claim && { volume, nodeIds: [claim.nodeId], origin: 'own' };
 }
 
@@ -201,7 +209,7 @@ function ofPath(
   const lost = tx
     .tasksByService(slot.service.id)
     .filter((task) => task.slot === slot.slot && isOnNode(task))
-    .flatMap(({ nodeId }) => (tx.get('node', nodeId)?.status?.state === NodeStatus_State.DOWN ? nodeId : []));
+    .flatMap(({ nodeId }) => (isDown(tx.get('node', nodeId)) ? nodeId : []));
   if (filled.length === 0 && missing.length > 0 && lost.length > 0)
     return [{ volume, nodeIds: [...lost, ...nodesWhere('empty')], origin: 'found' }];
   // The user may have prepared an empty directory, for example on a disk of its own.

@@ -1,17 +1,8 @@
-/** Tells whether a task may start on a new volume when the node of its data cannot run it. */
-import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isRebooting } from '../model/tasks.ts';
-import { claimsIn, isCurrent } from './claims.ts';
+import { isDown, isDrained, isRebooting } from '../model/tasks.ts';
 import { copyIn, type Inventories } from './copies.ts';
-import { dataOf, policyOf, type SlotSpec, serviceName } from './data.ts';
-
-const anonymousOf = (tx: ReadTransaction, { service, slot }: SlotSpec) =>
-  claimsIn(tx)
-    .ofSlot(serviceName(service), slot)
-    .filter((claim) => isCurrent(claim) && claim.serviceId === service.id);
+import { anonymousOf, dataOf, policyOf, type SlotSpec } from './data.ts';
 
 /** Many images declare a volume that nobody needs. @returns whether no name or label says that the slot's data matters. */
 export function hasOnlyUnnamedData(tx: ReadTransaction, slot: SlotSpec): boolean {
@@ -37,6 +28,6 @@ export function mayLeaveData(tx: ReadTransaction, slot: SlotSpec, inventories: I
 function isLost(tx: ReadTransaction, nodeId: string, now: number): boolean {
   const node = tx.get('node', nodeId);
   if (!node) return true;
-  if (node.status?.state !== NodeStatus_State.DOWN || node.status.hostAnswers) return false;
-  return node.spec?.availability === NodeSpec_Availability.DRAIN || !isRebooting(node, now);
+  if (!isDown(node) || node.status?.hostAnswers) return false;
+  return isDrained(node) || !isRebooting(node, now);
 }

@@ -5,8 +5,8 @@ import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import { Mount_Type, NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { satisfiesPlacement, stateOf } from '../model/tasks.ts';
-import { claimsIn, isCurrent, Role } from './claims.ts';
-import { dataOf, mountsOf, pluginIn, roleOf, scopeOf, serviceName, slotSpecOf, sourceOf } from './data.ts';
+import { Role } from './claims.ts';
+import { currentClaims, dataOf, mountsOf, pluginIn, roleOf, scopeOf, slotSpecOf, sourceOf } from './data.ts';
 
 export interface PluginVolume {
   readonly volume: string;
@@ -26,7 +26,7 @@ export function pluginVolumesOf(
   const mounts = mountsOf(task.spec).filter(({ type }) => type === Mount_Type.VOLUME);
   const slot = mounts.length > 0 ? slotSpecOf(tx, task) : undefined;
   if (!slot) return [];
-  const claims = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
+  const claims = currentClaims(tx, slot);
   return mounts.flatMap((mount) => {
     const volume = sourceOf(mount, slot);
     if (volume === undefined) return [];

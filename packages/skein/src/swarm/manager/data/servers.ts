@@ -1,11 +1,10 @@
 /** Shared storage ties a slot to no node, but a node may have something else under its name. */
 import { hasFeature } from '../../../base/index.ts';
 import type { VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory } from '../../rpc/index.ts';
 import { isSharedStorage } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { satisfiesPlacement } from '../model/tasks.ts';
+import { isDown, satisfiesPlacement } from '../model/tasks.ts';
 import { claimsIn, isCurrent, isPath, Kind } from './claims.ts';
 import { copyIn, type Inventories } from './copies.ts';
 import { dataOf, mountsOf, namesServer, pluginIn, type SlotSpec, sourceOf } from './data.ts';
@@ -42,8 +41,7 @@ export function nodesWithServer(
   const nodes = tx.list('node').filter((node) => {
     const inventory = inventories.get(node.id);
     // A forecast asks no node, and dockerd does not tell. A node that is down gives a waiting task its reason.
-    if (!inventory)
-      return inventories.size === 0 || !hasFeature(node, 'volumes') || node.status?.state === NodeStatus_State.DOWN;
+    if (!inventory) return inventories.size === 0 || !hasFeature(node, 'volumes') || isDown(node);
     if (namesServer(mount) && !copyIn(inventory, volume)) return true;
     // The server itself may be a node, with the files on its own disk.
     return isMounted(inventory, volume) || (isPath(volume) && inventory.paths?.[volume] === 'filled');

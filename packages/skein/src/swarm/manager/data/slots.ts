@@ -12,6 +12,7 @@ import {
   isWanted,
   satisfiesPlacement,
   stateOf,
+  versionOf,
 } from '../model/tasks.ts';
 import { slotName } from './claims.ts';
 import { isUnreachable, mayFailOver } from './failover.ts';
@@ -23,8 +24,6 @@ import { isUnreachable, mayFailOver } from './failover.ts';
 export interface Slot {
   readonly key: string;
   readonly number: bigint;
-  /** '' in a replicated service. */
-  readonly nodeId: string;
   /** Oldest first. */
   readonly tasks: readonly Task[];
   /**
@@ -58,13 +57,7 @@ export function slotsOf(tx: ReadTransaction, service: Service): Map<string, Slot
   const slots = new Map<string, Slot>();
   for (const [key, group] of groups) {
     const tasks = group.sort(byAge);
-    slots.set(key, {
-      key,
-      number: group[0]?.slot ?? 0n,
-      nodeId: isGlobal(service) ? key : '',
-      tasks,
-      spared: sparedOf(tx, service, tasks),
-    });
+    slots.set(key, { key, number: group[0]?.slot ?? 0n, tasks, spared: sparedOf(tx, service, tasks) });
   }
   return slots;
 }
@@ -72,11 +65,11 @@ export function slotsOf(tx: ReadTransaction, service: Service): Map<string, Slot
 function sparedOf(tx: ReadTransaction, service: Service, tasks: readonly Task[]): ReadonlySet<Task> {
   const candidates = tasks.filter((task) => isWanted(task) && isAlive(task));
   if (candidates.length < 2) return new Set();
-  const [unreachable, reachable] = [true, false].map((is) =>
-    candidates.filter((task) => isUnreachable(tx, task) === is),
+  const { unreachable = [], reachable = [] } = Object.groupBy(candidates, (task) =>
+    isUnreachable(tx, task) ? 'unreachable' : 'reachable',
   );
-  const isReplaced = (task: Task) => reachable?.some((other) => canReplace(service, other, task));
-  return new Set(unreachable?.filter((task, index) => isReplaced(task) || index < unreachable.length - 1));
+  const isReplaced = (task: Task) => reachable.some((other) => canReplace(service, other, task));
+  return new Set(unreachable.filter((task, index) => isReplaced(task) || index < unreachable.length - 1));
 }
 
 /**
@@ -85,11 +78,6 @@ function sparedOf(tx: ReadTransaction, service: Service, tasks: readonly Task[])
  */
 export function canReplace(service: Service, task: Task, other: Task): boolean {
   return versionOf(task) >= versionOf(other) || versionOf(task) === versionOf(service);
-}
-
-/** @returns the version of a service's spec, or of the one that a task was created for. */
-export function versionOf({ specVersion }: Service | Task): bigint {
-  return specVersion?.index ?? 0n;
 }
 
 /** @returns the wanted tasks of a slot without the spared ones. */

@@ -2,10 +2,10 @@
 
 import { errorText, hasFeature, RepeatedMessages, withTimeout } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import type { LoopContext } from '../model/loop.ts';
+import { isDown } from '../model/tasks.ts';
 import { donorsOn } from './adoption.ts';
 import { claimsIn, isPath, isUnderWay, moveOf, movesIn } from './claims.ts';
 import { copyIn } from './copies.ts';
@@ -24,8 +24,7 @@ const firstAnswersMs = 30_000;
 export type Answer = { readonly inventory: Inventory } | { readonly error: string };
 
 /** dockerd does not tell. */
-export const canBeAsked = (node: Node): boolean =>
-  hasFeature(node, 'volumes') && node.status?.state !== NodeStatus_State.DOWN;
+export const canBeAsked = (node: Node): boolean => hasFeature(node, 'volumes') && !isDown(node);
 
 export class Survey implements Disposable {
   readonly #context: LoopContext;

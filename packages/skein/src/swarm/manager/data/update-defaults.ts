@@ -13,8 +13,8 @@ import {
 import { cacheLabel, lacksFailureAction, lacksOrder } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { hasOldSpec, stateOf } from '../model/tasks.ts';
-import { claimsIn, isCurrent, Kind } from './claims.ts';
-import { mountsOf, serviceName } from './data.ts';
+import { Kind } from './claims.ts';
+import { anonymousOf, mountsOf } from './data.ts';
 
 export type Direction = 'update' | 'rollback';
 
@@ -36,9 +36,7 @@ export function writesData(tx: ReadTransaction, service: Service): boolean {
       ({ slot, status }) =>
         status?.container?.slotVolumes?.names.length ||
         // A node of 0.5.0 does not name them.
-        claimsIn(tx)
-          .ofSlot(serviceName(service), slot)
-          .some((claim) => isCurrent(claim) && claim.serviceId === service.id && claim.kind !== Kind.FREE),
+        anonymousOf(tx, { service, slot }).some(({ kind }) => kind !== Kind.FREE),
     )
   );
 }

@@ -4,8 +4,8 @@ import { durationMs } from '@bufbuild/protobuf/wkt';
 import { DeletedAttemptsSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
-import { byAge, versionOf } from '../data/slots.ts';
-import { createdMs } from '../model/tasks.ts';
+import { byAge } from '../data/slots.ts';
+import { createdMs, versionOf } from '../model/tasks.ts';
 
 const windowMs = ({ spec }: Task): number => (spec?.restart?.window ? durationMs(spec.restart.window) : 0);
 

@@ -4,36 +4,25 @@ import { clone } from '@bufbuild/protobuf';
 import { type Service, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Annotations } from '../../../base/swarmkit/gen/types_pb.js';
 import { isBalanceLabel } from '../../spec/index.ts';
-import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
-import type { LoopContext, LoopTask } from '../model/loop.ts';
+import type { WriteTransaction } from '../../store/index.ts';
+import type { LoopTask } from '../model/loop.ts';
 import { isAlive } from '../model/tasks.ts';
 
-export class BalanceLabels implements LoopTask {
-  readonly name = 'balance labels';
-  readonly #context: LoopContext;
-
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
-
-  notice(events: readonly StoreEvent[]): boolean {
-    return events.some(
+export const balanceLabels: LoopTask = {
+  name: 'balance labels',
+  notice: (events) =>
+    events.some(
       ({ table, action, object, previous }) =>
         table === 'service' &&
         action === 'update' &&
         !isSame((object as Service).spec?.annotations, (previous as Service).spec?.annotations),
-    );
-  }
-
-  run(): number | undefined {
-    const { store, clock } = this.#context;
-    const isFull = store.update((tx) => {
+    ),
+  run: ({ store, clock }) =>
+    store.update((tx) => {
       for (const service of tx.list('service')) copyLabels(tx, service);
-      return tx.isFull;
-    });
-    return isFull ? clock.date() : undefined;
-  }
-}
+      return tx.isFull ? clock.date() : undefined;
+    }),
+};
 
 function copyLabels(tx: WriteTransaction, { id, spec }: Service): void {
   for (const stored of tx.tasksByService(id)) {

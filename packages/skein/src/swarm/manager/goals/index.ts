@@ -6,5 +6,5 @@
 export { Orchestrator } from './orchestrator.ts';
 export { OrphanKeeper, orphanTasks } from './orphans.ts';
 export { TaskReaper } from './reaper.ts';
-export { ReplacementLog } from './replacement-log.ts';
+export { replacementLog } from './replacement-log.ts';
 export { mayRestart } from './restart.ts';

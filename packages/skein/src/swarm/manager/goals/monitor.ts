@@ -3,8 +3,8 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { type Slot, versionOf, wantedTasks } from '../data/slots.ts';
-import { createdMs, hasFinished, hasOldSpec, isOnNode, stateOf } from '../model/tasks.ts';
+import { type Slot, wantedTasks } from '../data/slots.ts';
+import { createdMs, hasFinished, hasOldSpec, isOnNode, stateOf, versionOf } from '../model/tasks.ts';
 import { hasComeUp, hasFailed, heirOf, pacingOf } from '../replacement/turns.ts';
 
 /**

@@ -2,13 +2,13 @@ import { equals } from '@bufbuild/protobuf';
 import { errorText, retryMs } from '../../../base/index.ts';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
-import { NodeDescriptionSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeDescriptionSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { isUnreachable } from '../data/failover.ts';
 import { isGlobal, slotKey } from '../data/slots.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../model/loop.ts';
 import { isLeaving, Pace, paceOf } from '../model/replacement.ts';
-import { isAlive, isJob, isUpdating, isWanted } from '../model/tasks.ts';
+import { isAlive, isDown, isJob, isUpdating, isWanted } from '../model/tasks.ts';
 import { serveQueue } from '../replacement/queue.ts';
 import { releaseTasks } from '../replacement/release.ts';
 import { type Preparation, Steps } from '../replacement/steps.ts';
@@ -156,7 +156,7 @@ function changesPlaces(event: StoreEvent): boolean {
   if (event.action !== 'update') return true;
   const [after, before] = [event.object as Node, event.previous as Node];
   return (
-    (changesStatus(event) && [after, before].some(({ status }) => status?.state === NodeStatus_State.DOWN)) ||
+    (changesStatus(event) && [after, before].some(isDown)) ||
     after.status?.addr !== before.status?.addr ||
     after.role !== before.role ||
     !(after.spec && before.spec && equals(NodeSpecSchema, after.spec, before.spec)) ||

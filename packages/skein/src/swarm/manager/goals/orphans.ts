@@ -1,9 +1,7 @@
-import { clone } from '@bufbuild/protobuf';
-import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../model/loop.ts';
-import { isOnNode, setStatus } from '../model/tasks.ts';
+import { isDown, isOnNode, setStatus } from '../model/tasks.ts';
 
 /** How long a node may be down before its tasks are orphaned (swarmkit manager/dispatcher: defaultNodeDownPeriod). */
 const nodeDownPeriodMs = 24 * 3_600_000;
@@ -18,7 +16,7 @@ export function orphanTasks(tx: WriteTransaction, nodeId: string, message: strin
   for (const stored of tx.tasksByNode(nodeId)) {
     if (tx.isFull) return;
     if (!isOnNode(stored)) continue;
-    const task = clone(TaskSchema, stored);
+    const task = { ...stored };
     setStatus(task, now, TaskState.ORPHANED, message);
     tx.update('task', task);
   }
@@ -27,15 +25,10 @@ export function orphanTasks(tx: WriteTransaction, nodeId: string, message: strin
 /** The loop that orphans tasks: at once if their node was removed, after a day if it is down. */
 export class OrphanKeeper implements LoopTask {
   readonly name = 'orphan keeper';
-  readonly #context: LoopContext;
   /** When each node was first seen down, in the clock's elapsed time. A restart of the manager resets it. BOUNDED by the nodes. */
   readonly #downSince = new Map<string, number>();
   /** Whether tasks of removed nodes may be left. */
   #hasRemovals = true;
-
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
 
   notice(events: readonly StoreEvent[]): boolean {
     const ofNodes = events.filter(({ table }) => table === 'node') as StoreEvent<'node'>[];
@@ -45,33 +38,24 @@ export class OrphanKeeper implements LoopTask {
     );
   }
 
-  run(): number | undefined {
-    const { store, clock } = this.#context;
+  run({ store, clock }: LoopContext): number | undefined {
     const now = clock.date();
     const next = new Earliest();
     const isFull = store.update((tx) => {
       const down = tx.list('node').filter(isDown);
       for (const id of this.#downSince.keys()) if (!down.some((node) => node.id === id)) this.#downSince.delete(id);
       for (const { id } of down) {
-        const since = this.#downSince.get(id) ?? clock.elapsed();
-        this.#downSince.set(id, since);
+        const since = this.#downSince.getOrInsert(id, clock.elapsed());
         const restMs = since + nodeDownPeriodMs - clock.elapsed();
         if (restMs <= 0) orphanTasks(tx, id, downMessage, now);
         else next.add(now + restMs);
       }
       if (!this.#hasRemovals) return tx.isFull;
-      const gone = new Set(
-        tx
-          .list('task')
-          .map((task) => task.nodeId)
-          .filter((id) => id !== '' && !tx.get('node', id)),
-      );
-      for (const id of gone) orphanTasks(tx, id, deletedMessage, now);
+      for (const id of new Set(tx.list('task').map((task) => task.nodeId)))
+        if (id !== '' && !tx.get('node', id)) orphanTasks(tx, id, deletedMessage, now);
       return tx.isFull;
     });
     this.#hasRemovals &&= isFull;
     return isFull ? now : next.time;
   }
 }
-
-const isDown = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN;

@@ -16,43 +16,34 @@ const failureKeptMs = 60_000;
 /** The loop that deletes tasks: removed ones when they have ended, and ended ones that exceed the history limit. */
 export class TaskReaper implements LoopTask {
   readonly name = 'task reaper';
-  readonly #context: LoopContext;
   /** Services whose tasks changed. BOUNDED by the services. */
   readonly #dirty = new Set<string>();
-
-  constructor(context: LoopContext) {
-    this.#context = context;
-    this.#markAll();
-  }
+  #isAllDirty = true;
 
   notice(events: readonly StoreEvent[]): boolean {
     for (const { table, action, object } of events) {
       if (table === 'task') this.#dirty.add((object as Task).serviceId);
-      else if (table === 'cluster' || (table === 'node' && action === 'delete')) this.#markAll();
+      else if (table === 'cluster' || (table === 'node' && action === 'delete')) this.#isAllDirty = true;
     }
-    return this.#dirty.size > 0;
+    return this.#isAllDirty || this.#dirty.size > 0;
   }
 
-  run(): number | undefined {
-    const isFull = this.#context.store.update((tx) => {
+  run({ store, clock }: LoopContext): number | undefined {
+    if (this.#isAllDirty) for (const task of store.view((tx) => tx.list('task'))) this.#dirty.add(task.serviceId);
+    this.#isAllDirty = false;
+    const isFull = store.update((tx) => {
       for (const id of this.#dirty) {
         const service = tx.get('service', id);
         for (const task of tx.tasksByService(id)) if (isRemovable(tx, task) && !tx.isFull) tx.delete('task', task.id);
-        if (service) trimHistory(tx, service, this.#context.clock.date());
+        if (service) trimHistory(tx, service, clock.date());
       }
       if (this.#dirty.has(''))
         for (const task of tx.list('task')) if (isLostAttachment(task) && !tx.isFull) tx.delete('task', task.id);
       return tx.isFull;
     });
-    if (isFull) return this.#context.clock.date();
+    if (isFull) return clock.date();
     this.#dirty.clear();
     return undefined;
-  }
-
-  #markAll(): void {
-    this.#context.store.view((tx) => {
-      for (const task of tx.list('task')) this.#dirty.add(task.serviceId);
-    });
   }
 }
 
@@ -86,12 +77,8 @@ function trimHistory(tx: WriteTransaction, service: Service, now: number): void 
       tx.delete('task', task.id);
       deleted.add(task);
     }
-    keepAttempts(
-      tx,
-      tasks.filter((task) => !deleted.has(task)),
-      [...deleted],
-      now,
-    );
+    const kept = tasks.filter((task) => !deleted.has(task));
+    keepAttempts(tx, kept, [...deleted], now);
   }
 }
 

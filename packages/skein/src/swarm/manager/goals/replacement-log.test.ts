@@ -6,14 +6,13 @@ import { systemClock } from '../../../base/index.ts';
 import { NodeSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { openStore } from '../../store/index.ts';
-import { ReplacementLog } from './replacement-log.ts';
+import { replacementLog } from './replacement-log.ts';
 
 test('a task that leaves a dead node is logged with the reason, one that the user stopped is not', async () => {
   const lines: string[] = [];
   const logger = pino({ base: undefined, timestamp: false }, { write: (line: string) => lines.push(line) });
   const store = openStore({ path: ':memory:', logger, now: () => 0 });
-  const log = new ReplacementLog({ store, clock: systemClock, logger });
-  store.watch((events) => void log.notice(events));
+  store.watch((events) => void replacementLog.notice(events, { store, clock: systemClock, logger }));
   const node = create(NodeSchema, {
     id: 'n1',
     description: { hostname: 'node1' },

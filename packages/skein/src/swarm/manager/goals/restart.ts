@@ -1,5 +1,4 @@
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import { RestartPolicy_RestartCondition as Condition, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { hasData } from '../data/data.ts';
@@ -22,6 +21,7 @@ import {
   hasSameSpec,
   isAlive,
   isDone,
+  isDrained,
   isOutdated,
   isReady,
   isWanted,
@@ -61,8 +61,7 @@ export function restartTasks(tx: WriteTransaction, service: Service, now: number
 }
 
 function causeOf(tx: ReadTransaction, service: Service, task: Task): Cause {
-  const isDrained = tx.get('node', task.nodeId)?.spec?.availability === NodeSpec_Availability.DRAIN;
-  if (isDrained && isAlive(task)) return eviction;
+  if (isDrained(tx.get('node', task.nodeId)) && isAlive(task)) return eviction;
   return isUnreachable(tx, task) && !isOutdated(tx, service, task) ? failover : restart;
 }
 
@@ -80,12 +79,9 @@ export function settleReplacements(tx: WriteTransaction, service: Service): void
     const isAlike = (a: Task, b: Task) =>
       hasSameSpec(a, b) && isOutdated(tx, service, a) === isOutdated(tx, service, b);
     for (const task of tasks.filter(isAlive)) {
+      const alike = reachable.filter((other) => isAlike(task, other));
       const isSuperseded = reachable.includes(task)
-        ? preferred(
-            tx,
-            service,
-            reachable.filter((other) => isAlike(task, other)),
-          ) !== task
+        ? preferred(tx, service, alike) !== task
         : reachable.some((other) => hasStarted(other) && canReplace(service, other, task));
       if (isSuperseded) setDesiredState(tx, task.id, hasStarted(task) ? TaskState.SHUTDOWN : TaskState.REMOVE);
     }

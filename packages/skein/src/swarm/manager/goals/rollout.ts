@@ -1,8 +1,8 @@
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, UpdateStatus_UpdateState as State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { UpdateStatus_UpdateState as State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { hasData } from '../data/data.ts';
-import { currentTask, isGlobal, type Slot, slotsOf, versionOf, wantedTasks } from '../data/slots.ts';
+import { currentTask, isGlobal, type Slot, slotsOf, wantedTasks } from '../data/slots.ts';
 import { startsFirst } from '../data/update-defaults.ts';
 import {
   defineCause,
@@ -19,12 +19,14 @@ import {
   createdMs,
   hasOldSpec,
   isAlive,
+  isDown,
   isOnNode,
   isReady,
   isServing,
   isUnfinished,
   isUpdating,
   stateOf,
+  versionOf,
 } from '../model/tasks.ts';
 import { stopOthers } from '../replacement/begin.ts';
 import type { Steps } from '../replacement/steps.ts';
@@ -158,8 +160,7 @@ function giveTurns(
 function awaitsFailover({ tx, now, wake }: Steps, slot: Slot, task: Task): boolean {
   const until = createdMs(task) + failoverMs;
   const isStarting = stateOf(task) >= TaskState.ASSIGNED && stateOf(task) < TaskState.STARTING;
-  const hasLeft = (other: Task): boolean =>
-    other !== task && isOnNode(other) && tx.get('node', other.nodeId)?.status?.state === NodeStatus_State.DOWN;
+  const hasLeft = (other: Task): boolean => other !== task && isOnNode(other) && isDown(tx.get('node', other.nodeId));
   if (now >= until || !isStarting || !slot.tasks.some(hasLeft) || !hasData(tx, task)) return false;
   wake.add(until);
   return true;

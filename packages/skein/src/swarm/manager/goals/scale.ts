@@ -127,10 +127,8 @@ function addSlot(tx: WriteTransaction, service: Service, slot: bigint, nodeId: s
 /** Ends the running tasks of a job's earlier iterations. Completed ones stay as history. */
 export function endEarlierIterations(tx: WriteTransaction, service: Service): void {
   const earlier = tx.tasksByService(service.id).filter((task) => !isPresent(service, task) && isWanted(task));
-  removeTasks(
-    tx,
-    earlier.filter((task) => !isDone(task)),
-  );
+  const running = earlier.filter((task) => !isDone(task));
+  removeTasks(tx, running);
 }
 
 /** Removes tasks until the transaction is full. The reaper deletes them when they have ended. */

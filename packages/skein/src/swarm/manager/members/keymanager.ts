@@ -7,7 +7,7 @@ import {
   EncryptionKeySchema,
   NodeStatus_State,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import type { StoreEvent } from '../../store/index.ts';
+import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../model/loop.ts';
 import { runsSkein } from './group/requirements.ts';
 
@@ -62,22 +62,19 @@ const mayMissKeys = (node: Node): boolean =>
 /** Rotates the keys every twelve hours after the manager's start. When a node is removed, it soon replaces all of them. */
 export class KeyManager implements LoopTask {
   readonly name = 'key manager';
-  readonly #context: LoopContext;
   #last: number;
   /** Since when a removed node knows the keys. */
   #exposedSince: number | undefined;
 
-  constructor(context: LoopContext) {
-    this.#context = context;
-    this.#last = context.clock.elapsed();
+  constructor({ clock }: LoopContext) {
+    this.#last = clock.elapsed();
   }
 
   notice(events: readonly StoreEvent[]): boolean {
     return events.some(({ table, action }) => table === 'node' && action === 'delete');
   }
 
-  run(): number {
-    const { clock, store } = this.#context;
+  run({ store, clock }: LoopContext): number {
     const [isUrgent, away] = store.view((tx) => [
       tx.list('cluster').some(isExposed),
       tx.list('node').filter(mayMissKeys),
@@ -88,18 +85,18 @@ export class KeyManager implements LoopTask {
     // A dockerd also loses its place in gossip, for good (libnetwork agent.go: handleKeyChange).
     const mustWait = away.some((node) => isPatient || !runsSkein(node));
     const intervalMs = isUrgent && !mustWait ? urgentIntervalMs : rotationIntervalMs;
-    if (clock.elapsed() >= this.#last + intervalMs) this.#rotate();
+    if (clock.elapsed() >= this.#last + intervalMs) {
+      store.update(rotateStoredKeys);
+      this.#last = clock.elapsed();
+    }
     return clock.date() + (isUrgent ? urgentIntervalMs : this.#last + rotationIntervalMs - clock.elapsed());
   }
+}
 
-  #rotate(): void {
-    this.#context.store.update((tx) => {
-      for (const stored of tx.list('cluster')) {
-        const cluster = clone(ClusterSchema, stored);
-        rotateKeys(cluster);
-        tx.update('cluster', cluster);
-      }
-    });
-    this.#last = this.#context.clock.elapsed();
+function rotateStoredKeys(tx: WriteTransaction): void {
+  for (const stored of tx.list('cluster')) {
+    const cluster = clone(ClusterSchema, stored);
+    rotateKeys(cluster);
+    tx.update('cluster', cluster);
   }
 }

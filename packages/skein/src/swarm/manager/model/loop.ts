@@ -13,11 +13,9 @@ export interface LoopTask {
   /** Shown in the log. */
   readonly name: string;
   /** Receives the events of a commit. @returns whether a run is needed. */
-  notice(events: readonly StoreEvent[]): boolean;
-  /**
-   * Brings the store to its desired state. @returns when to run again without an event, if ever (ms since the epoch).
-   */
-  run(): number | undefined;
+  notice(events: readonly StoreEvent[], context: LoopContext): boolean;
+  /** Brings the store to its desired state. @returns when to run again without an event, if ever (ms since the epoch). */
+  run(context: LoopContext): number | undefined;
 }
 
 /**
@@ -40,7 +38,7 @@ export class Loop implements AsyncDisposable {
   start(): void {
     if (this.#stopWatching) return;
     this.#stopWatching = this.#context.store.watch((events) => {
-      if (this.#task.notice(events)) this.#wakeAt(this.#context.clock.date());
+      if (this.#task.notice(events, this.#context)) this.#wakeAt(this.#context.clock.date());
     });
     this.#wakeAt(this.#context.clock.date());
   }
@@ -66,7 +64,7 @@ export class Loop implements AsyncDisposable {
   #run(): void {
     this.#timer = undefined;
     try {
-      const again = this.#task.run();
+      const again = this.#task.run(this.#context);
       this.#backoff.reset();
       if (again !== undefined) this.#wakeAt(again);
     } catch (error) {

@@ -4,8 +4,7 @@ export class NodeListeners<L> {
 
   /** @returns a function that removes the listener. */
   add(nodeId: string, listener: L): () => void {
-    const listeners = this.#listeners.get(nodeId) ?? new Set();
-    this.#listeners.set(nodeId, listeners.add(listener));
+    const listeners = this.#listeners.getOrInsert(nodeId, new Set()).add(listener);
     return () => {
       if (listeners.delete(listener) && listeners.size === 0) this.#listeners.delete(nodeId);
     };

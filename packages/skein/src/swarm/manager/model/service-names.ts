@@ -1,11 +1,10 @@
 /** The names by which containers find a service. */
-import { sharedNetworksOf } from '../../../base/policy/index.ts';
+import { sharedNetworksOf, stackLabel } from '../../../base/policy/index.ts';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Annotations } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 
-const stackOf = (spec: ServiceSpec | undefined): string | undefined =>
-  spec?.annotations?.labels['com.docker.stack.namespace'];
+const stackOf = (spec: ServiceSpec | undefined): string | undefined => spec?.annotations?.labels[stackLabel];
 
 /** @returns the aliases that count. On a network that it shares, a service with a grant has none. */
 export const aliasesOn = (networkId: string, aliases: string[], service: Annotations | undefined): string[] =>

@@ -73,22 +73,15 @@ export function createdMs({ meta }: Pick<Task, 'meta'>): number {
   return meta?.createdAt ? timestampMs(meta.createdAt) : 0;
 }
 
+/** @returns the version of a service's spec, or of the one that a task was created for. */
+export const versionOf = ({ specVersion }: Service | Task): bigint => specVersion?.index ?? 0n;
+
+export const isSameSlot = (a: Task, b: Task): boolean => a.serviceId === b.serviceId && a.slot === b.slot;
+
 /** Raises the desired state of a task, and never lowers it. */
 export function setDesiredState(tx: WriteTransaction, id: string, desired: TaskState): void {
   const stored = tx.get('task', id);
-  if (!stored || stored.desiredState >= desired) return;
-  const task = clone(TaskSchema, stored);
-  task.desiredState = desired;
-  tx.update('task', task);
-}
-
-/** Releases a task that was held back with desired state READY. */
-export function releaseTask(tx: WriteTransaction, id: string): void {
-  const stored = tx.get('task', id);
-  if (!stored || stored.desiredState >= TaskState.RUNNING) return;
-  const task = clone(TaskSchema, stored);
-  task.desiredState = startedState(task);
-  tx.update('task', task);
+  if (stored && stored.desiredState < desired) tx.update('task', { ...stored, desiredState: desired });
 }
 
 /** Sets a state that the manager decides: NEW, PENDING, ASSIGNED or ORPHANED. */
@@ -153,7 +146,7 @@ export function newTask({ cluster, service, slot, nodeId, start, preparedNode, n
     preparedNode,
     jobIteration,
     spec: spec.task ?? create(TaskSpecSchema),
-    specVersion: { index: service.specVersion?.index ?? 0n },
+    specVersion: { index: versionOf(service) },
     serviceAnnotations: spec.annotations ?? {},
     endpoint: { spec: spec.endpoint },
     logDriver: spec.task?.logDriver ?? cluster?.spec?.taskDefaults?.logDriver,
@@ -169,13 +162,12 @@ export function isJob(service: Service): boolean {
   return mode === 'replicatedJob' || mode === 'globalJob';
 }
 
+export const isDown = (node: Node | undefined): boolean => node?.status?.state === NodeStatus_State.DOWN;
+export const isDrained = (node: Node | undefined): boolean => node?.spec?.availability === NodeSpec_Availability.DRAIN;
+
 /** @returns whether a node can keep tasks: it exists and is neither down nor drained. */
 export function isUsable(node: Node | undefined): node is Node {
-  return (
-    node !== undefined &&
-    node.status?.state !== NodeStatus_State.DOWN &&
-    node.spec?.availability !== NodeSpec_Availability.DRAIN
-  );
+  return node !== undefined && !isDown(node) && !isDrained(node);
 }
 
 /** @returns whether a node meets a task spec's placement constraints, which were checked when the spec was accepted. */
@@ -226,7 +218,7 @@ export const isOutdated = (tx: ReadTransaction, service: Service, task: Task): b
  * (swarmkit manager/orchestrator/task.go).
  */
 export function hasOldSpec(tx: ReadTransaction, service: Service, task: Task): boolean {
-  if ((task.specVersion?.index ?? 0n) === (service.specVersion?.index ?? 0n)) return false;
+  if (versionOf(task) === versionOf(service)) return false;
   const wanted = comparableSpec(service.spec?.task);
   const actual = comparableSpec(task.spec);
   const node = tx.get('node', task.nodeId);

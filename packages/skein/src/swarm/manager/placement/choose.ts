@@ -54,13 +54,10 @@ function explain(refused: ReadonlyMap<Filter | undefined, readonly NodeLoad[]>):
 function spread(task: Task, suitable: readonly NodeLoad[]): readonly NodeLoad[] {
   let chosen = suitable;
   for (const { spread: over } of task.spec?.placement?.preferences ?? []) {
-    if (!over) continue;
+    if (!over || chosen.length === 0) continue;
     const groups = Map.groupBy(chosen, ({ node }) => spreadValue(node, over.spreadDescriptor));
     const tasks = (group: readonly NodeLoad[]) => group.reduce((sum, load) => sum + load.tasksOf(task.serviceId), 0);
-    chosen = [...groups.values()].reduce(
-      (best, group) => (tasks(group) < tasks(best) ? group : best),
-      chosen.length ? ([...groups.values()][0] ?? []) : [],
-    );
+    chosen = [...groups.values()].reduce((best, group) => (tasks(group) < tasks(best) ? group : best));
   }
   return chosen;
 }

@@ -112,6 +112,7 @@ export const answersIn = (inventories: Inventories): Answers => ({
 function overlay(tx: ReadTransaction, services: readonly Service[], tasks: Map<string, Task>): ReadTransaction {
   const assumed = <T extends TableName>(table: T) =>
     (table === 'service' ? services : table === 'task' ? [...tasks.values()] : []) as Tables[T][];
+  const assumedWith = (key: 'nodeId' | 'serviceId', id: string) => assumed('task').filter((task) => task[key] === id);
   const merged = <T extends { id: string }>(stored: T[], others: readonly T[]): T[] =>
     others.length === 0 ? stored : [...new Map([...stored, ...others].map((each) => [each.id, each])).values()];
   const service = <T extends TableName>(table: T, isIt: (service: Service) => boolean) =>
@@ -122,16 +123,8 @@ function overlay(tx: ReadTransaction, services: readonly Service[], tasks: Map<s
     get: (table, id) => task(table, id) ?? service(table, (each) => each.id === id) ?? tx.get(table, id),
     findByName: (table, name) => service(table, (each) => serviceName(each) === name) ?? tx.findByName(table, name),
     list: (table) => merged(tx.list(table), assumed(table)),
-    tasksByNode: (id) =>
-      merged(
-        tx.tasksByNode(id),
-        assumed('task').filter(({ nodeId }) => nodeId === id),
-      ),
-    tasksByService: (id) =>
-      merged(
-        tx.tasksByService(id),
-        assumed('task').filter(({ serviceId }) => serviceId === id),
-      ),
+    tasksByNode: (id) => merged(tx.tasksByNode(id), assumedWith('nodeId', id)),
+    tasksByService: (id) => merged(tx.tasksByService(id), assumedWith('serviceId', id)),
     unassignedTasks: () => tx.unassignedTasks(),
     onNetwork: (table, networkId) => tx.onNetwork(table, networkId),
     networksInUse: (table) => tx.networksInUse(table),

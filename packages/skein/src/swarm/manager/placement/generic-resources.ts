@@ -5,9 +5,6 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../model/tasks.ts';
 import { genericAmounts } from './node-load.ts';
 
-const named = (kind: string, value: string): GenericResource =>
-  create(GenericResourceSchema, { resource: { case: 'namedResourceSpec', value: { kind, value } } });
-
 /**
  * Chooses the node's resources that a task gets: the free ones by name, or a number of them (swarmkit api/genericresource:
  * Claim).
@@ -26,8 +23,7 @@ export function claimResources(tx: ReadTransaction, task: Task, node: Node): Gen
       return [
         create(GenericResourceSchema, { resource: { case: 'discreteResourceSpec', value: { kind, value: amount } } }),
       ];
-    const free = ofKind.map(nameOf).filter((name) => !taken.has(name));
-    return free.slice(0, Number(amount)).map((name) => named(kind, name.slice(kind.length + 1)));
+    return ofKind.filter((resource) => !taken.has(nameOf(resource))).slice(0, Number(amount));
   });
 }
 

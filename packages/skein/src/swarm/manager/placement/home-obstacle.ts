@@ -2,9 +2,8 @@
 import { wordsForRefusals } from '../../../base/containers/task-waits.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { mayLeaveDownNode } from '../data/failover.ts';
-import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
+import { isDown, isOnNode, isOutdated, isSameSlot, isWanted } from '../model/tasks.ts';
 import { availableFilter, type FilterContext, filters, fitFilter, refusalBy } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';
 
@@ -19,21 +18,17 @@ export function obstacleOn(
   if (!load) return { why: 'was removed from the swarm', isBrief: false };
   const { node } = load;
   const availability = node.spec?.availability ?? NodeSpec_Availability.ACTIVE;
-  const isDown = node.status?.state === NodeStatus_State.DOWN;
   if (availability !== NodeSpec_Availability.ACTIVE)
     return { why: availability === NodeSpec_Availability.DRAIN ? 'is drained' : 'is paused', isBrief: false };
   const leaving = tx
     .tasksByNode(node.id)
-    .filter(
-      (other) =>
-        isOnNode(other) && (!isWanted(other) || (other.serviceId === task.serviceId && other.slot === task.slot)),
-    );
+    .filter((other) => isOnNode(other) && (!isWanted(other) || isSameSlot(other, task)));
   const refusal = load.without(leaving, () =>
     filters.find((filter) => filter !== availableFilter && filter !== fitFilter && !filter.passes(task, load, context)),
   );
   if (refusal)
     return { why: `cannot run the task (${wordsForRefusals([refusalBy(refusal, 1, node)])})`, isBrief: false };
-  if (isDown)
+  if (isDown(node))
     return {
       why: node.status?.hostAnswers ? 'answers, but its daemon does not' : 'is down',
       isBrief: !mayLeaveDownNode(tx, service, task, node),

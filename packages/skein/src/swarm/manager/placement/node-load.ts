@@ -81,8 +81,7 @@ export class NodeLoad {
     this.#count(task, 1);
     const state = stateOf(task);
     if ((state !== TaskState.FAILED && state !== TaskState.REJECTED) || !task.status?.timestamp) return;
-    const failures = this.#failures.get(task.serviceId) ?? new Map<string, number>();
-    this.#failures.set(task.serviceId, failures.set(task.id, timestampMs(task.status.timestamp)));
+    this.#failures.getOrInsert(task.serviceId, new Map()).set(task.id, timestampMs(task.status.timestamp));
   }
 
   remove(taskId: string): void {

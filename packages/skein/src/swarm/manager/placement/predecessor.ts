@@ -1,10 +1,9 @@
 /** An update with `start-first` needs room for a new task beside the old one of its slot, its predecessor. */
 
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import { lacksOrder } from '../../spec/index.ts';
 import { directionOf } from '../data/update-defaults.ts';
-import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
+import { isOnNode, isOutdated, isUpdating, isWanted } from '../model/tasks.ts';
 import { type FilterContext, filters, hostPortFilter } from './filters.ts';
 import { hostPortsOf, type NodeLoad } from './node-load.ts';
 
@@ -20,14 +19,12 @@ export function blockingPredecessor(
 ): Task | undefined {
   const { tx } = context;
   const service = tx.get('service', task.serviceId);
-  const state = service?.updateStatus?.state;
-  if (!service || (state !== UpdateState.UPDATING && state !== UpdateState.ROLLBACK_STARTED)) return undefined;
+  if (!service || !isUpdating(service)) return undefined;
   const isChosen = !lacksOrder(service.spec?.[directionOf(service)]);
   if ((isChosen && hostPortsOf(task).length === 0) || isOutdated(tx, service, task)) return undefined;
   const placed = tx
     .tasksByService(service.id)
-    .filter((other) => isOnNode(other))
-    .filter((other) => candidates.some(({ node }) => node.id === other.nodeId));
+    .filter((other) => isOnNode(other) && candidates.some(({ node }) => node.id === other.nodeId));
   // A task that stops, or is about to be replaced, frees a node soon.
   if (!placed.every(isWanted) || new Set(placed.map(({ slot }) => slot)).size < placed.length) return undefined;
   const old = placed.find((other) => other.slot === task.slot && isOutdated(tx, service, other));

@@ -29,7 +29,7 @@ import {
 import { mayLeaveData } from '../data/leaving.ts';
 import { type Answer, canBeAsked } from '../data/survey.ts';
 import { otherWriters, placedOn } from '../data/users.ts';
-import { isJob, isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../model/tasks.ts';
+import { isJob, isOnNode, isOutdated, isSameSlot, isWanted, satisfiesPlacement } from '../model/tasks.ts';
 import { type Choice, chooseNode } from './choose.ts';
 import { obstacleOn } from './home-obstacle.ts';
 import type { NodeLoad } from './node-load.ts';
@@ -79,11 +79,7 @@ export function chooseWithData(
   // The only writer of a copy stops first, also with `start-first`.
   if (!('load' in choice) || !choice.expected?.some(({ isExclusive }) => isExclusive)) return choice;
   const isReplaced = (other: Task): boolean =>
-    other.serviceId === task.serviceId &&
-    other.slot === task.slot &&
-    isOnNode(other) &&
-    isWanted(other) &&
-    isOutdated(tx, slot.service, other);
+    isSameSlot(other, task) && isOnNode(other) && isWanted(other) && isOutdated(tx, slot.service, other);
   return { ...choice, predecessor: tx.tasksByNode(choice.load.node.id).find(isReplaced) };
 }
 
@@ -186,11 +182,8 @@ class DataPlacement {
     const open = this.#snapshot.loads.filter(({ node }) => !blockingMove(tx, slot, node.id) && !closed.has(node.id));
     const among = (homes: readonly Home[]): Choice => {
       const nodeIds = commonNodes(homes);
-      return chooseNode(
-        task,
-        open.filter(({ node }) => nodeIds.includes(node.id)),
-        this.#snapshot,
-      );
+      const candidates = open.filter(({ node }) => nodeIds.includes(node.id));
+      return chooseNode(task, candidates, this.#snapshot);
     };
     const written = dataOf(tx, slot).flatMap(({ volume, role }) => (role === Role.WRITER ? volume : []));
     const own = firm.filter(({ volume }) => written.includes(volume));
@@ -235,18 +228,12 @@ class DataPlacement {
         copies.some(({ name, identity }) => volumes.includes(name) && isRetired(identity)) ? nodeId : [],
       ),
     ]);
-    const clean = chooseNode(
-      task,
-      open.filter(({ node }) => !hasStale.has(node.id)),
-      this.#snapshot,
-    );
+    const withoutStale = open.filter(({ node }) => !hasStale.has(node.id));
+    const clean = chooseNode(task, withoutStale, this.#snapshot);
     const choice = 'load' in clean ? clean : chooseNode(task, open, this.#snapshot);
     if ('load' in choice) return choice;
-    const refused = chooseNode(
-      task,
-      this.#snapshot.loads.filter(({ node }) => !open.some((each) => each.node === node)),
-      this.#snapshot,
-    );
+    const others = this.#snapshot.loads.filter((load) => !open.includes(load));
+    const refused = chooseNode(task, others, this.#snapshot);
     const nodeId = 'load' in refused ? refused.load.node.id : '';
     return { wait: closed.get(nodeId) ?? blockingMove(tx, slot, nodeId) ?? choice.wait };
   }

@@ -7,13 +7,13 @@ import { create } from '@bufbuild/protobuf';
 import type { Wait } from '../../../base/containers/task-waits.ts';
 import { hasPlugin } from '../../../base/swarmkit/features.ts';
 import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { Need, nodeName, Role } from '../data/claims.ts';
 import { mountsOf, policyOf } from '../data/data.ts';
 import { explainLostWriter, isWrittenOff } from '../data/failover.ts';
 import { type PluginVolume, pluginVolumesOf } from '../data/plugins.ts';
+import { nameOfSlot } from '../data/slots.ts';
 import {
   type Conflict,
   conflictOn,
@@ -23,7 +23,7 @@ import {
   isSpread,
   writerOf,
 } from '../data/writers/rivals.ts';
-import { isOnNode, isOutdated, isWanted } from '../model/tasks.ts';
+import { isDown, isOnNode, isOutdated, isSameSlot, isWanted } from '../model/tasks.ts';
 import type { LastWriter } from './last-writer.ts';
 
 /** For one task. */
@@ -58,8 +58,7 @@ export class PluginPlacement {
   #meet(own: PluginVolume, other: Task, role: Role): void {
     const tx = this.#tx;
     const { volume } = own;
-    const isSameSlot = other.serviceId === this.#task.serviceId && other.slot === this.#task.slot;
-    if (isSameSlot && own.role !== Role.READER) return void this.#writers.push({ other, volume });
+    if (isSameSlot(other, this.#task) && own.role !== Role.READER) return void this.#writers.push({ other, volume });
     const [mine, theirs = mine] = [this.#task, other].map(({ serviceId }) => tx.get('service', serviceId));
     if (own.scope === 'local' || !mine || !theirs) return;
     const slot = { service: mine, slot: this.#task.slot };
@@ -74,7 +73,7 @@ export class PluginPlacement {
     if (isLeaving && (!follow || isGuarded(tx, mine, { reach: 'plugin' })))
       return void this.#writers.push({ other, volume });
     if (follow) return;
-    const detail = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOf(other)}: let that node run the task, or give their services the label ${volumesLabel}=follow, unless one is a database`;
+    const detail = `volume ${volume} is mounted on ${nodeName(tx, other.nodeId)} for ${nameOfSlot(other).Name}: let that node run the task, or give their services the label ${volumesLabel}=follow, unless one is a database`;
     for (const { id } of tx.list('node'))
       if (id !== other.nodeId && !this.barred.has(id)) this.barred.set(id, { kind: 'data-node', detail });
   }
@@ -82,18 +81,17 @@ export class PluginPlacement {
   /** Call it when a node could take the task. */
   lastWriter(): LastWriter | undefined {
     const tx = this.#tx;
-    const { serviceId, slot } = this.#task;
-    const service = tx.get('service', serviceId);
-    const isOwn = (other: Task): boolean => other.serviceId === serviceId && other.slot === slot;
+    const service = tx.get('service', this.#task.serviceId);
+    const isOwn = (other: Task): boolean => isSameSlot(other, this.#task);
     const rival = this.#writers.find(({ other }) => !isOwn(other) && isWanted(other));
     const [first = rival] = rival ? [] : this.#writers;
     if (!first) return undefined;
-    const [writer, node] = [nameOf(first.other), nodeName(tx, first.other.nodeId)];
+    const [writer, node] = [nameOfSlot(first.other).Name, nodeName(tx, first.other.nodeId)];
     if (rival?.conflict) return { wait: explainConflict(`volume ${rival.volume}`, rival.conflict), stopFirst: [] };
     const stopFirst = this.#writers.flatMap(({ other }) =>
       service && isOwn(other) && isOutdated(tx, service, other) ? other : [],
     );
-    if (tx.get('node', first.other.nodeId)?.status?.state === NodeStatus_State.DOWN)
+    if (isDown(tx.get('node', first.other.nodeId)))
       return { wait: explainLostWriter(tx, first.other, `volume ${first.volume}`), stopFirst };
     const detail = `waiting for ${writer} on ${node} to stop, and to unmount volume ${first.volume}`;
     return { wait: { kind: 'last-writer', detail }, stopFirst };
@@ -110,8 +108,6 @@ export class PluginPlacement {
     ];
   }
 }
-
-const nameOf = ({ serviceAnnotations, slot }: Task): string => `${serviceAnnotations?.name}.${slot}`;
 
 /** @returns how a task uses the volume, if it does. Its service may be gone. */
 function roleIn(tx: ReadTransaction, task: Task, { volume, plugin }: PluginVolume): Role | undefined {

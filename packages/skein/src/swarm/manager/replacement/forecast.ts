@@ -12,7 +12,7 @@ import {
 } from '../addresses/index.ts';
 import { isMovable } from '../data/data.ts';
 import { startsFirst } from '../data/update-defaults.ts';
-import { isStopping, isWanted } from '../model/tasks.ts';
+import { isSameSlot, isStopping, isWanted } from '../model/tasks.ts';
 import { DryRun } from '../placement/dry-run.ts';
 import { place } from '../placement/place.ts';
 import { nextTask } from '../placement/planned.ts';
@@ -30,14 +30,10 @@ export interface Question {
   readonly now: number;
 }
 
-/** @returns the task that would replace `old`, as it is on a node. */
-export const successorOf = ({ tx, service, old, now }: Omit<Question, 'book' | 'planned'>): Task =>
-  nextTask(tx, service, old.slot, now);
-
 /** @param isUsable false for a node that the successor gets only if its data is there. */
 export function forecast(question: Question, nodes: readonly Node[], isUsable: (node: Node) => boolean): Forecast {
   const { tx, book, service, old, planned, now } = question;
-  const next = { ...successorOf(question), nodeId: isMovable(service) ? '' : old.nodeId };
+  const next = { ...nextTask(tx, service, old.slot, now), nodeId: isMovable(service) ? '' : old.nodeId };
   const dryRun = new DryRun(tx, now, { nodes, services: [service], book });
   const coming = [...planned, ...tx.unassignedTasks().filter(isWanted)];
   for (const load of dryRun.loads) {
@@ -74,8 +70,6 @@ function demandsIn(wait: Wait, { spec }: Task): string {
   ].flat();
   return demands.length > 0 ? `: the service asks for ${demands.join(', ')}` : '';
 }
-
-const isSameSlot = (a: Task, b: Task): boolean => a.serviceId === b.serviceId && a.slot === b.slot;
 
 function addressObstacle({ book, service, old, tx }: Question, next: Task, node: Node): string | undefined {
   const stored = tx.get('service', service.id) ?? service;

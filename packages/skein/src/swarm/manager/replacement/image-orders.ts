@@ -14,6 +14,7 @@ import { slotMountsOf } from '../../spec/index.ts';
 import { labelsOf } from '../addresses/policy.ts';
 import { checkedLine } from '../members/reported.ts';
 import { NodeListeners } from '../model/node-listeners.ts';
+import { versionOf } from '../model/tasks.ts';
 
 /** An order ends when nobody has asked for it for this long. A fetched image stays ordered for the tasks that follow. */
 export const leaseMs = { open: 3_000, ready: 60_000 } as const;
@@ -39,7 +40,7 @@ interface Order {
 export const isImageFirst = (service: Service | undefined): boolean =>
   labelsOf(service)[skeinLabels.imageFirst.key] !== 'false';
 
-const keyOf = ({ id, specVersion }: Service): string => `${id} ${specVersion?.index ?? 0n}`;
+const keyOf = (service: Service): string => `${service.id} ${versionOf(service)}`;
 
 export class ImageOrders implements Disposable {
   readonly #clock: Clock;
@@ -112,7 +113,7 @@ export class ImageOrders implements Disposable {
       id: newObjectId(),
       container: { image, imagePin, pullOptions, mounts: binds },
       isSpare,
-      ...(!isSpare && { slotMounts: slotMountsOf(service.id, service.specVersion?.index ?? 0n, service.spec) }),
+      ...(!isSpare && { slotMounts: slotMountsOf(service.id, versionOf(service), service.spec) }),
     });
     const order = { message, state: State.FETCHING, text: '', placedAt: this.#clock.elapsed(), reportedAt: 0 };
     this.#orders.set(nodeId, orders.set(key, order));

@@ -5,7 +5,15 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isGivenUp } from '../data/failover.ts';
 import { type Slot, slotsOf, wantedTasks } from '../data/slots.ts';
-import { createdMs, isStopping, isUsable, releaseTask, stopTimeoutMs } from '../model/tasks.ts';
+import {
+  createdMs,
+  isStopping,
+  isUsable,
+  setDesiredState,
+  startedState,
+  stopTimeoutMs,
+  versionOf,
+} from '../model/tasks.ts';
 
 /** swarmkit api/defaults: Service.Task.Restart. */
 const defaultDelayMs = 5_000;
@@ -23,7 +31,7 @@ export function releaseTasks(tx: WriteTransaction, service: Service, now: number
       if (tx.isFull) return now;
       if (task.desiredState !== TaskState.READY) continue;
       const due = releaseTime(tx, service, slot, task, now);
-      if (due <= now) releaseTask(tx, task.id);
+      if (due <= now) setDesiredState(tx, task.id, startedState(task));
       else next = Math.min(next ?? due, due);
     }
   return next;
@@ -39,7 +47,7 @@ export function releaseTime(tx: ReadTransaction, service: Service, slot: Slot, t
   const isRestart =
     previous !== undefined &&
     !previous.replacement?.cause?.leaves &&
-    (previous.specVersion?.index ?? 0n) === (task.specVersion?.index ?? 0n) &&
+    versionOf(previous) === versionOf(task) &&
     (previous.nodeId === '' || isUsable(tx.get('node', previous.nodeId)));
   const delay = task.spec?.restart?.delay;
   const delayMs = isRestart ? (delay ? durationMs(delay) : defaultDelayMs) : 0;

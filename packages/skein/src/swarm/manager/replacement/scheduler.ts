@@ -122,9 +122,11 @@ export class Scheduler implements LoopTask {
   }
 
   #loadOf(tx: WriteTransaction, node: Node): NodeLoad {
-    const load = this.#loads.get(node.id) ?? new NodeLoad(tx, node, () => this.#context.clock.date());
+    const load = this.#loads.getOrInsertComputed(
+      node.id,
+      () => new NodeLoad(tx, node, () => this.#context.clock.date()),
+    );
     load.node = node;
-    this.#loads.set(node.id, load);
     return load;
   }
 }
@@ -142,7 +144,7 @@ function assign(
   setStatus(task, now, TaskState.ASSIGNED, pending.nodeId ? confirmedMessage : assignedMessage, remark);
   tx.update('task', task);
   // Only allocates. The allocator releases.
-  allocateNodeFor(tx, load.node, task, () => book);
+  allocateNodeFor(tx, load.node, task, book);
   load.node = tx.get('node', task.nodeId) ?? load.node;
   return task;
 }

@@ -4,15 +4,14 @@ import { hasFeature } from '../../../base/index.ts';
 import { ImageReport_State as State } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import { concernsData } from '../data/claims.ts';
 import { everFailsOver } from '../data/failover.ts';
 import type { LoopContext, LoopTask } from '../model/loop.ts';
-import { isOutdated, isServing, templateOf } from '../model/tasks.ts';
+import { isDown, isOutdated, isServing, templateOf, versionOf } from '../model/tasks.ts';
 import { mayEverRun } from '../placement/filters.ts';
 import { NodeLoad } from '../placement/node-load.ts';
-import { successorOf } from './forecast.ts';
+import { nextTask } from '../placement/planned.ts';
 import { type ImageOrders, isImageFirst } from './image-orders.ts';
 
 /** Spares are not urgent, and a look at all services takes time. */
@@ -80,7 +79,7 @@ export class Spares implements LoopTask {
   }
 
   #settle(tx: ReadTransaction, service: Service, task: Task): void {
-    const [known, specVersion] = [this.#spares.get(service.id), service.specVersion?.index ?? 0n];
+    const [known, specVersion] = [this.#spares.get(service.id), versionOf(service)];
     const spare: Spare = known?.specVersion === specVersion ? known : { specVersion, refusals: new Map() };
     this.#spares.set(service.id, spare);
     const now = this.#context.clock.elapsed();
@@ -103,7 +102,7 @@ export class Spares implements LoopTask {
     const { refusals = new Map(), kept } = this.#spares.get(service.id) ?? {};
     if (refusals.size >= maximumRefusals) return undefined;
     const now = this.#context.clock.date();
-    const next = successorOf({ tx, service, old, now });
+    const next = nextTask(tx, service, old.slot, now);
     const fits = (node: Node | undefined): node is Node =>
       node !== undefined &&
       node.id !== old.nodeId &&
@@ -121,6 +120,4 @@ const isSingle = (service: Service): boolean =>
   service.spec?.mode.case === 'replicated' && service.spec.mode.value.replicas === 1n && isImageFirst(service);
 
 const isCandidate = (node: Node): boolean =>
-  node.status?.state !== NodeStatus_State.DOWN &&
-  node.spec?.availability === NodeSpec_Availability.ACTIVE &&
-  hasFeature(node, 'image-orders');
+  !isDown(node) && node.spec?.availability === NodeSpec_Availability.ACTIVE && hasFeature(node, 'image-orders');

@@ -20,8 +20,8 @@ import {
   record,
 } from '../model/replacement.ts';
 import { isAlive, isServing, isStopping, isWanted } from '../model/tasks.ts';
+import { nextTask } from '../placement/planned.ts';
 import { begin } from './begin.ts';
-import { successorOf } from './forecast.ts';
 import type { Spares } from './spares.ts';
 import type { Readiness, Successors } from './successors.ts';
 
@@ -107,7 +107,7 @@ export class Steps {
     const preferred = isUrgent ? this.#preparation.spares.nodeOf(tx, service, old) : undefined;
     if (!prepares || !isAlive(old)) return { is: 'ready', nodeId: preferred };
     // A node that lacks a feature must not keep the former settings of a global service, such as a public port.
-    const isBarred = isGlobal(service) && node && unmetNeed(tx, successorOf({ tx, service, old, now: 0 }), node);
+    const isBarred = isGlobal(service) && node && unmetNeed(tx, nextTask(tx, service, old.slot, 0), node);
     if (isBarred) return { is: 'ready' };
     const readiness = this.#preparation.successors.prepare(tx, service, old, { leaves, preferred });
     // If no other node can run the task, it stops, as with Docker: the user wants the node empty.

@@ -9,10 +9,10 @@ import { nodeName } from '../data/claims.ts';
 import { isMovable } from '../data/data.ts';
 import { volumesOf } from '../data/homes.ts';
 import { unheardNodes } from '../data/roll-call.ts';
-import { versionOf } from '../data/slots.ts';
 import { isRestarting } from '../model/sessions.ts';
-import { isJob, isServing, isUpdating, isWanted, templateOf } from '../model/tasks.ts';
-import { forecast, type Question, successorOf } from './forecast.ts';
+import { isJob, isServing, isUpdating, isWanted, templateOf, versionOf } from '../model/tasks.ts';
+import { nextTask } from '../placement/planned.ts';
+import { forecast, type Question } from './forecast.ts';
 import { type ImageOrders, isImageFirst, leaseMs } from './image-orders.ts';
 
 /** After this many nodes have failed to fetch an image, no further one tries. */
@@ -86,14 +86,15 @@ export class Successors {
     const kept =
       chosen.length > 0 && !mountsVolumes(tx, service, old) ? forecast(question, chosen, isUsable) : undefined;
     const place = kept && 'node' in kept ? kept : forecast(question, nodes, isUsable);
-    plan.next = 'node' in place ? { ...successorOf(question), preparedNode: place.node.id } : undefined;
     if ('reason' in place) {
+      plan.next = undefined;
       if (mayCureNode(tx, service, old)) return { is: 'ready' };
       const isUnsettled = planned.length > 0 || nodes.some(isOnItsWayBack) || unheardNodes(tx).length > 0;
       return (
         failure ?? this.#stuck(plan, place.reason, isUnsettled ? patienceMs.unsettled : leaves ? 0 : patienceMs.calm)
       );
     }
+    plan.next = { ...nextTask(tx, service, old.slot, question.now), preparedNode: place.node.id };
     plan.stuckAt = undefined;
     return this.fetch(tx, stored, old, place.node.id);
   }
@@ -143,10 +144,10 @@ export class Successors {
     return matters && !isLost && !isJob(service) && isImageFirst(service);
   }
 
-  #planOf({ specVersion }: Service, old: Task): Plan {
+  #planOf(service: Service, old: Task): Plan {
     const now = this.#clock.elapsed();
     for (const [id, { askedAt }] of this.#plans) if (now - askedAt > leaseMs.open) this.#plans.delete(id);
-    const [known, version] = [this.#plans.get(slotOf(old)), specVersion?.index ?? 0n];
+    const [known, version] = [this.#plans.get(slotOf(old)), versionOf(service)];
     const plan = known?.specVersion === version ? known : { specVersion: version, askedAt: now, oldId: old.id };
     this.#plans.set(slotOf(old), Object.assign(plan, { askedAt: now, oldId: old.id }));
     return plan;

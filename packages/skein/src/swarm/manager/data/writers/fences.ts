@@ -5,7 +5,6 @@
 import { create, equals } from '@bufbuild/protobuf';
 import { errorText, hasFeature } from '../../../../base/index.ts';
 import type { Node, Task } from '../../../../base/swarmkit/gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../../../base/swarmkit/gen/specs_pb.js';
 import {
   type Fence,
   type FenceOrder,
@@ -18,11 +17,11 @@ import {
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
 import { gossipAddress } from '../../members/wireguard.ts';
 import type { LoopContext, LoopTask } from '../../model/loop.ts';
-import { satisfiesPlacement, stateOf } from '../../model/tasks.ts';
+import { isDown, isDrained, satisfiesPlacement, stateOf } from '../../model/tasks.ts';
 import { mountsOf, slotSpecOf } from '../data.ts';
 import { asksForFailover, everFailsOver } from '../failover.ts';
 import { placesOf } from './places.ts';
-import { writesAlone } from './rivals.ts';
+import { hasMounts, writesAlone } from './rivals.ts';
 
 /** A host waits at least this long for a witness. */
 const leastPatienceMs = 15_000;
@@ -38,7 +37,6 @@ export interface FencesOptions extends LoopContext {
   readonly answers: (address: string) => Promise<boolean>;
 }
 
-const isDown = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN;
 const addressOf = (tx: ReadTransaction, { id, status }: Node): string => gossipAddress(tx, id, status?.addr ?? '');
 const isSameOrder = (a: FenceOrder, b: FenceOrder): boolean =>
   equals(FenceOrderSchema, a, { ...b, taskIds: a.taskIds, trustedIds: a.trustedIds });
@@ -161,7 +159,7 @@ export class Fences implements LoopTask {
 function fencedTasks(tx: ReadTransaction): Task[] {
   return tx
     .list('service')
-    .filter(({ spec, previousSpec }) => [spec, previousSpec].some((each) => mountsOf(each?.task).length > 0))
+    .filter(hasMounts)
     .flatMap(({ id }) => tx.tasksByService(id))
     .filter((task) => {
       const slot = [TaskState.STARTING, TaskState.RUNNING].includes(stateOf(task)) && slotSpecOf(tx, task);
@@ -172,9 +170,7 @@ function fencedTasks(tx: ReadTransaction): Task[] {
           writesAlone(tx, slot.service, place),
       );
       const couldRun = (node: Node): boolean =>
-        node.id !== task.nodeId &&
-        node.spec?.availability !== NodeSpec_Availability.DRAIN &&
-        satisfiesPlacement(node, slot.service.spec?.task);
+        node.id !== task.nodeId && !isDrained(node) && satisfiesPlacement(node, slot.service.spec?.task);
       return isRemote && everFailsOver(tx, slot.service, task) && tx.list('node').some(couldRun);
     });
 }

@@ -2,8 +2,8 @@
 import { type Mount, Mount_Type } from '../../../../base/swarmkit/gen/types_pb.js';
 import { cacheLabel, isSharedStorage } from '../../../spec/index.ts';
 import type { ReadTransaction } from '../../../store/index.ts';
-import { claimsIn, isCurrent, Kind } from '../claims.ts';
-import { kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, serviceName, sourceOf } from '../data.ts';
+import { Kind } from '../claims.ts';
+import { currentClaims, kindOf, mountsOf, pluginIn, type SlotSpec, scopeOf, sourceOf } from '../data.ts';
 import { asDirectory, holdsData } from '../paths.ts';
 import { isOnServer } from '../servers.ts';
 
@@ -41,9 +41,7 @@ function ofBind(tx: ReadTransaction, source: string, target: string): DataPlace[
 function ofVolume(tx: ReadTransaction, slot: SlotSpec, mount: Mount, volume: string): DataPlace | undefined {
   const { type = '', o = '', device = '' } = mount.volumeOptions?.driverConfig?.options ?? {};
   // Only the node knows the driver and the options of an external volume.
-  const claim = claimsIn(tx)
-    .ofSlot(serviceName(slot.service), slot.slot)
-    .find((each) => each.volume === volume && isCurrent(each));
+  const claim = currentClaims(tx, slot).find((each) => each.volume === volume);
   const plugin = pluginIn(mount) || claim?.plugin;
   if (mount.volumeOptions?.labels[cacheLabel] === 'true') return undefined;
   if (plugin) {

@@ -7,8 +7,8 @@ import {
   type Task,
   type VolumeClaim,
 } from '../../../../base/swarmkit/gen/objects_pb.js';
-import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
-import type { LoopContext, LoopTask } from '../../model/loop.ts';
+import type { ReadTransaction, WriteTransaction } from '../../../store/index.ts';
+import type { LoopTask } from '../../model/loop.ts';
 import { hasRun } from '../adoption.ts';
 import { claimsIn, isCurrent, isSettled, isWriter, Kind } from '../claims.ts';
 import { mountsOf, serviceName } from '../data.ts';
@@ -20,24 +20,14 @@ import { holdersOf, writerOf } from './rivals.ts';
 const maximumEntries = 1_000;
 
 /** The loop that keeps the record. */
-export class WriterRecorder implements LoopTask {
-  readonly name = 'writer recorder';
-  readonly #context: LoopContext;
-
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
-
-  notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table, object }) =>
+export const writerRecorder: LoopTask = {
+  name: 'writer recorder',
+  notice: (events) =>
+    events.some(({ table, object }) =>
       table === 'task' ? mountsOf((object as Task).spec).length > 0 : ['service', 'cluster', 'claim'].includes(table),
-    );
-  }
-
-  run(): undefined {
-    this.#context.store.update(record);
-  }
-}
+    ),
+  run: ({ store }) => void store.update(record),
+};
 
 function record(tx: WriteTransaction): void {
   const idOf = ({ service, place }: DataWriter): string => `${service} ${place}`;

@@ -6,13 +6,11 @@ import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
 import { volumesLabel } from '../../../spec/index.ts';
 import type { ReadTransaction } from '../../../store/index.ts';
 import { createdMs, isOnNode, isWanted } from '../../model/tasks.ts';
-import { claimsIn, describeVolume, isCurrent, Kind, nodeName, slotName } from '../claims.ts';
-import { mountsOf, policyOf, type SlotSpec, serviceName } from '../data.ts';
+import { describeVolume, Kind, nodeName, slotName } from '../claims.ts';
+import { currentClaims, mountsOf, policyOf, type SlotSpec, serviceName, stackOf } from '../data.ts';
 import { type DataPlace, overlaps, placesOf } from './places.ts';
 import { hadAlone } from './record.ts';
 import { asksToShare, type Objection, objectionTo, remedyFor, type Writer } from './rule.ts';
-
-const stackLabel = 'com.docker.stack.namespace';
 
 type Slot = Pick<SlotSpec, 'service' | 'slot'>;
 /** A slot that has a task on a node, or is between two tasks. */
@@ -57,7 +55,7 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
   const isShareImplied = value === 'share' && (declaration?.isShareImplied ?? skeinLabels.deployment.key in labels);
   return {
     service: serviceName(service),
-    stack: labels[stackLabel] ?? '',
+    stack: stackOf(service) ?? '',
     ...programOf(service),
     deploymentId: service.deploymentId,
     wish: isShareImplied ? undefined : value,
@@ -67,8 +65,7 @@ function readLabels(service: Service): Omit<Writer, 'slot' | 'isSurplus'> {
 }
 
 export function writerOf({ service, slot }: Slot): Writer {
-  const read = labelsRead.get(service) ?? readLabels(service);
-  labelsRead.set(service, read);
+  const read = labelsRead.getOrInsertComputed(service, readLabels);
   const { mode } = service.spec ?? {};
   const declared = BigInt(read.declaration?.replicas ?? 1);
   // Scaling down may leave gaps between the slots' numbers.
@@ -148,22 +145,20 @@ function holdersIn(tx: ReadTransaction, service: Service): Holder[] {
     .map(({ slot, spec, nodeId }) => ({ service, slot, spec, nodeId }));
 }
 
+export const hasMounts = ({ spec, previousSpec }: Service): boolean =>
+  [spec, previousSpec].some((each) => mountsOf(each?.task).length > 0);
+
 /** @returns the slots that may write to some data. */
 export function holdersOf(tx: ReadTransaction, services: readonly Service[] = tx.list('service')): Holder[] {
-  const hasMounts = ({ spec, previousSpec }: Service): boolean =>
-    [spec, previousSpec].some((each) => mountsOf(each?.task).length > 0);
   return services.filter(hasMounts).flatMap((service) => holdersIn(tx, service));
 }
 
 /** @returns whether the slot writes there already. Its next task then adds no writer. */
 export function holds(tx: ReadTransaction, { service, slot }: Slot, place: DataPlace, nodeId?: string): boolean {
   // A move takes all writers along.
-  const isMovedThere = claimsIn(tx)
-    .ofSlot(serviceName(service), slot)
-    .some(
-      (claim) =>
-        isCurrent(claim) && claim.kind === Kind.LOCAL && claim.volume === place.volume && claim.nodeId === nodeId,
-    );
+  const isMovedThere = currentClaims(tx, { service, slot }).some(
+    (claim) => claim.kind === Kind.LOCAL && claim.volume === place.volume && claim.nodeId === nodeId,
+  );
   const isAnyNode = nodeId === undefined || place.reach !== 'node' || isMovedThere;
   return holdersIn(tx, service).some(
     (holder) =>

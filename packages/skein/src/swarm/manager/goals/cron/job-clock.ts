@@ -20,13 +20,8 @@ const hasSchedule = (service: Service): boolean =>
 /** The loop that begins the runs of scheduled jobs. A due run waits until the former one has ended. */
 export class JobClock implements LoopTask {
   readonly name = 'job clock';
-  readonly #context: LoopContext;
   /** Jobs whose due run waits for their tasks. BOUNDED by the services. */
   readonly #waiting = new Set<string>();
-
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
 
   notice(events: readonly StoreEvent[]): boolean {
     return events.some(
@@ -36,8 +31,7 @@ export class JobClock implements LoopTask {
     );
   }
 
-  run(): number | undefined {
-    const { store, clock } = this.#context;
+  run({ store, clock }: LoopContext): number | undefined {
     const now = clock.date();
     const next = new Earliest();
     this.#waiting.clear();

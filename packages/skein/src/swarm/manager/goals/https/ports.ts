@@ -8,12 +8,11 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { addressOf, longestWaitMs, type Route, readRoutes, skeinLabels } from '../../../../base/labels/index.ts';
 import { ProxyRedirectsSchema, type Service, type Task, TaskSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { TaskSpec_HttpsPart } from '../../../../base/swarmkit/gen/specs_pb.js';
-import { NodeStatus_State } from '../../../../base/swarmkit/gen/types_pb.js';
 import { portName } from '../../../spec/index.ts';
 import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
 import { labelsOf } from '../../addresses/policy.ts';
-import type { LoopContext, LoopTask } from '../../model/loop.ts';
-import { createdMs, isAlive, isOutdated, isStopping, isWanted } from '../../model/tasks.ts';
+import type { LoopTask } from '../../model/loop.ts';
+import { createdMs, isAlive, isDown, isOutdated, isStopping, isWanted } from '../../model/tasks.ts';
 import { type Claim, isBackend } from './sites.ts';
 
 const { key } = skeinLabels.https;
@@ -39,7 +38,7 @@ const oldestFirst = (tx: ReadTransaction, { id }: Service): Task[] =>
 /** @returns the port to which the proxy connects. */
 export function dialedPort(tx: ReadTransaction, claim: Claim): number {
   const { service, port } = claim;
-  const isUp = ({ nodeId }: Task): boolean => tx.get('node', nodeId)?.status?.state !== NodeStatus_State.DOWN;
+  const isUp = ({ nodeId }: Task): boolean => !isDown(tx.get('node', nodeId));
   const present = oldestFirst(tx, service).filter(
     (task) => (isWanted(task) && isAlive(task)) || (isStopping(task) && isUp(task)),
   );
@@ -56,31 +55,20 @@ export function changesTasks({ table, action, object, previous }: StoreEvent): b
 }
 
 /** Keeps the label and the redirects of each task up to date. */
-export class ProxyPorts implements LoopTask {
-  readonly name = 'ports of the proxy';
-  readonly #context: LoopContext;
-
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
-
-  notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table, action, object }) =>
+export const portKeeper: LoopTask = {
+  name: 'ports of the proxy',
+  notice: (events) =>
+    events.some(({ table, action, object }) =>
       table === 'service'
         ? isBackend(object as Service)
         : table === 'task' && action === 'create' && isBackendTask(object as Task),
-    );
-  }
-
-  run(): number | undefined {
-    const { store, clock } = this.#context;
-    const isFull = store.update((tx) => {
+    ),
+  run: ({ store, clock }) =>
+    store.update((tx) => {
       for (const service of tx.list('service').filter(isBackend)) updateTasks(tx, service, clock.date());
-      return tx.isFull;
-    });
-    return isFull ? clock.date() : undefined;
-  }
-}
+      return tx.isFull ? clock.date() : undefined;
+    }),
+};
 
 function updateTasks(tx: WriteTransaction, service: Service, now: number): void {
   const earlier = new Set<string>();

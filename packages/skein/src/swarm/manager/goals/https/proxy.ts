@@ -23,10 +23,10 @@ import {
   UpdateConfig_FailureAction,
   UpdateConfig_UpdateOrder,
 } from '../../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
+import type { ReadTransaction, WriteTransaction } from '../../../store/index.ts';
 import { addressPools, allocateNetwork, isProxyNetwork, type NetworkAllocationOptions } from '../../addresses/index.ts';
 import { encryptedOption, hasEncryptedNetwork } from '../../members/data-path/shared-networks.ts';
-import type { LoopContext, LoopTask } from '../../model/loop.ts';
+import type { LoopTask } from '../../model/loop.ts';
 import { isAlive } from '../../model/tasks.ts';
 import { ensureAccountKey } from './records.ts';
 import { type Settings, settingsOf } from './settings.ts';
@@ -158,24 +158,12 @@ function createNetwork(tx: WriteTransaction, allocation: NetworkAllocationOption
 }
 
 /** The control reconciles with each request. This loop follows automatic rollbacks, the end of the last task, and upgrades of nodes. */
-export class ProxyKeeper implements LoopTask {
-  readonly name = 'HTTPS proxy';
-  readonly #context: LoopContext;
-  readonly #reconcile: (tx: WriteTransaction) => void;
-
-  constructor(context: LoopContext, reconcile: (tx: WriteTransaction) => void) {
-    this.#context = context;
-    this.#reconcile = reconcile;
-  }
-
-  notice(events: readonly StoreEvent[]): boolean {
-    return events.some(
+export const proxyKeeper = (reconcile: (tx: WriteTransaction) => void): LoopTask => ({
+  name: 'HTTPS proxy',
+  notice: (events) =>
+    events.some(
       ({ table, object }) =>
         table === 'service' || table === 'node' || (table === 'task' && (object as Task).spec?.https),
-    );
-  }
-
-  run(): undefined {
-    this.#context.store.update(this.#reconcile);
-  }
-}
+    ),
+  run: ({ store }) => void store.update(reconcile),
+});

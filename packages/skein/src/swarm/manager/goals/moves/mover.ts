@@ -1,23 +1,23 @@
 import type { MoveRound } from '../../../../base/engine-api/index.ts';
 import { delay, errorText, hasCode, SkeinError, withTimeout } from '../../../../base/index.ts';
 import type { VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { NodeVolumes } from '../../../rpc/index.ts';
 import type { Expected } from '../../../spec/index.ts';
 import { NotLeader, type ReadTransaction, type WriteTransaction } from '../../../store/index.ts';
 import { hasRun } from '../../data/adoption.ts';
 import {
   claimsIn,
+  claimsOn,
   copiedBy,
   isCurrent,
   isStale,
   isUnderWay,
+  isWriter,
   movesIn,
   Need,
   newerThan,
   nodeName,
   Phase,
-  Role,
   State,
   writeMove,
 } from '../../data/claims.ts';
@@ -25,7 +25,7 @@ import { groupOf, rehomeAll, tasksElsewhere, tasksUsing } from '../../data/group
 import { nameOfSlot } from '../../data/slots.ts';
 import type { Survey } from '../../data/survey.ts';
 import type { LoopContext } from '../../model/loop.ts';
-import { isWanted, stopTimeoutMs } from '../../model/tasks.ts';
+import { isDown, isWanted, stopTimeoutMs } from '../../model/tasks.ts';
 import type { Successors } from '../../replacement/index.ts';
 import { needsAnotherRound, percentOf } from './rounds.ts';
 import { replaceTasks } from './stop.ts';
@@ -236,7 +236,7 @@ export class Mover implements Disposable {
           const service = tx.get('service', task.serviceId);
           return service ? this.#successors.fetch(tx, service, task, to) : [];
         });
-        if (all.some(({ is }) => is === 'waiting') && tx.get('node', to)?.status?.state === NodeStatus_State.DOWN)
+        if (all.some(({ is }) => is === 'waiting') && isDown(tx.get('node', to)))
           throw new SkeinError('Unavailable', `${nodeName(tx, to)} is down`);
         return all;
       });
@@ -267,8 +267,9 @@ export class Mover implements Disposable {
     const using = () => store.view((tx) => tasksUsing(tx, from, volumes));
     const deadline = clock.elapsed() + Math.max(0, ...using().map(stopTimeoutMs));
     for (let [task] = using(); task; [task] = using()) {
-      const isDown = store.view((tx) => tx.get('node', from)?.status?.state === NodeStatus_State.DOWN);
-      if (isDown || clock.elapsed() > deadline) throw new SkeinError('Unavailable', `task ${task.id} has not stopped`);
+      const source = store.view((tx) => tx.get('node', from));
+      if (isDown(source) || clock.elapsed() > deadline)
+        throw new SkeinError('Unavailable', `task ${task.id} has not stopped`);
       await delay(clock, stopPollMs, signal);
     }
   }
@@ -292,14 +293,9 @@ const runningJob = (tx: ReadTransaction, { from, volumes }: VolumeMove): string 
 
 /** Any valid copy will do if no slot has used it. */
 function expectedOfSource(tx: ReadTransaction, volume: string, nodeId: string): Expected {
-  const claims = claimsIn(tx)
-    .ofVolume(volume)
-    .filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
-  const {
-    data = '',
-    generation = 0,
-    need = Need.EXISTING,
-  } = claims.find(({ role }) => role === Role.WRITER) ?? claims[0] ?? {};
+  const claims = claimsOn(tx, volume, nodeId).filter(isCurrent);
+  const claim = claims.find(isWriter) ?? claims[0];
+  const { data = '', generation = 0, need = Need.EXISTING } = claim ?? {};
   return { volume, data, generation, need };
 }
 
@@ -318,7 +314,7 @@ function requireValidSource(tx: ReadTransaction, { volumes, from, to }: VolumeMo
   if (left) throw new SkeinError('Conflict', `the tasks of volume ${left} have left ${nodeName(tx, from)} meanwhile`);
   const writers = claims
     .ofNode(from)
-    .filter((claim) => volumes.includes(claim.volume) && isCurrent(claim) && claim.role === Role.WRITER);
+    .filter((claim) => volumes.includes(claim.volume) && isCurrent(claim) && isWriter(claim));
   const leaving = tasksElsewhere(tx, writers).find((task) => isWanted(task) && !hasRun(task));
   if (leaving)
     throw new SkeinError(
@@ -331,8 +327,6 @@ function requireValidSource(tx: ReadTransaction, { volumes, from, to }: VolumeMo
     .flatMap((volume) => groupOf(tx, volume, from).volumes)
     .find((volume) => !volumes.includes(volume));
   if (added) throw new SkeinError('Conflict', `the tasks have begun to use ${added} meanwhile: start the move again`);
-  const used = volumes.find((volume) =>
-    claims.ofVolume(volume).some((claim) => claim.nodeId === to && claim.state !== State.MOVED),
-  );
+  const used = volumes.find((volume) => claimsOn(tx, volume, to).some(({ state }) => state !== State.MOVED));
   if (used) throw new SkeinError('Conflict', `tasks have used volume ${used} on ${nodeName(tx, to)} meanwhile`);
 }

@@ -103,12 +103,8 @@ export class MovePlanner {
     const obstacle = this.#hostObstacle(to) ?? this.#filesObstacle(group, to) ?? this.#spaceObstacle(group, to);
     if (obstacle) return obstacle;
     const load = this.#dryRun.loadOf(to);
-    const refusal =
-      load &&
-      this.#dryRun.reserve(
-        this.#slotsOf(group).map((slot) => this.#dryRun.taskOf(slot)),
-        load,
-      );
+    const tasks = this.#slotsOf(group).map((slot) => this.#dryRun.taskOf(slot));
+    const refusal = load && this.#dryRun.reserve(tasks, load);
     if (refusal) return `${nodeName(this.#tx, to)} does not fit: ${explainMisfit(refusal)}`;
     this.#planned.set(to, (this.#planned.get(to) ?? 0) + this.bytesOf(group));
     return undefined;
@@ -133,7 +129,7 @@ export class MovePlanner {
           to,
           name,
           inventory,
-          copy: this.#copy(volume, to),
+          copy: copyIn(inventory, volume),
           claims: claimsOn(tx, volume, to),
         }),
       )

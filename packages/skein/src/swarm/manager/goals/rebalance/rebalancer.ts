@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { type RebalanceQueue, RebalanceQueueSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
-import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../../store/index.ts';
-import type { LoopContext, LoopTask } from '../../model/loop.ts';
+import type { ReadTransaction, WriteTransaction } from '../../../store/index.ts';
+import type { LoopTask } from '../../model/loop.ts';
 import { defineCause, isQueued, Pace } from '../../model/replacement.ts';
 import { isServing, isUpdating } from '../../model/tasks.ts';
 import { DryRun } from '../../placement/dry-run.ts';
@@ -28,29 +28,14 @@ export function storeQueue(
 }
 
 /** The loop that moves the queued tasks one at a time. The first move that fails ends the queue. */
-export class Rebalancer implements LoopTask {
-  readonly name = 'rebalancer';
-  readonly #context: LoopContext;
+export const rebalancer: LoopTask = {
+  name: 'rebalancer',
+  notice: (events, { store }) =>
+    events.some(({ table }) => ['rebalancing', 'service', 'task'].includes(table)) && store.view(hasMoves),
+  run: ({ store, clock }) => (store.view(hasMoves) ? store.update((tx) => step(tx, clock.date())) : undefined),
+};
 
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
-
-  notice(events: readonly StoreEvent[]): boolean {
-    return (
-      events.some(({ table }) => table === 'rebalancing' || table === 'service' || table === 'task') && this.#hasMoves()
-    );
-  }
-
-  run(): number | undefined {
-    const { store, clock } = this.#context;
-    return this.#hasMoves() ? store.update((tx) => step(tx, clock.date())) : undefined;
-  }
-
-  #hasMoves(): boolean {
-    return this.#context.store.view(queueOf).moves.length > 0;
-  }
-}
+const hasMoves = (tx: ReadTransaction): boolean => queueOf(tx).moves.length > 0;
 
 /** Each change of the queue leads to another step. @returns when to look again. */
 function step(tx: WriteTransaction, now: number): number | undefined {

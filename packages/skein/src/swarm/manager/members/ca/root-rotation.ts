@@ -24,56 +24,30 @@ const busyStates: readonly (IssuanceStatus_State | undefined)[] = [PENDING, RENE
  */
 export class RootRotation implements LoopTask {
   readonly name = 'root rotation';
-  readonly #context: LoopContext;
   /** When each node was asked during `#rotation`. BOUNDED by the nodes. */
   readonly #asked = new Map<string, number>();
   /** The cross-signed root, which is new for each rotation. One rotation can follow another between two runs. */
   #rotation = '';
 
-  constructor(context: LoopContext) {
-    this.#context = context;
-  }
-
   notice(events: readonly StoreEvent[]): boolean {
     return events.some(({ table }) => table === 'cluster' || table === 'node');
   }
 
-  run(): number | undefined {
-    const { store } = this.#context;
+  run(context: LoopContext): number | undefined {
+    const { store } = context;
     const cluster = store.view((tx) => tx.list('cluster').find(({ rootCa }) => rootCa?.rootRotation));
-    const rotation = Buffer.from(cluster?.rootCa?.rootRotation?.crossSignedCaCert ?? []).toString('latin1');
+    const rotation = latin1(cluster?.rootCa?.rootRotation?.crossSignedCaCert);
     if (rotation !== this.#rotation) this.#asked.clear();
     this.#rotation = rotation;
     if (!cluster) return undefined;
-    const former = this.#nodesToConvert(cluster);
-    if (former.length === 0) {
-      this.#finish(cluster);
-      return undefined;
-    }
-    return this.#hasNodeWithEarlierRoot(cluster) ? undefined : this.#ask(former);
-  }
-
-  /** Such a node has missed the end of the last rotation. It would not trust a manager's certificate of this one. */
-  #hasNodeWithEarlierRoot({ rootCa }: Cluster): boolean {
-    const textOf = (pem: Uint8Array | undefined): string => new TextDecoder().decode(pem).trim();
-    const nodes = this.#context.store.view((tx) => tx.list('node'));
-    const trusted = nodes.map(({ description }) => textOf(description?.tlsInfo?.trustRoot));
-    return trusted.some((root) => root !== '' && root !== textOf(rootCa?.caCert));
-  }
-
-  #nodesToConvert({ rootCa }: Cluster): Node[] {
-    const issuer = issuerInfo(Buffer.from(rootCa?.rootRotation?.caCert ?? []).toString('latin1'));
-    return this.#context.store.view((tx) =>
-      tx.list('node').filter(({ description }) => {
-        const { certIssuerSubject: subject = [], certIssuerPublicKey: key = [] } = description?.tlsInfo ?? {};
-        return !Buffer.from(subject).equals(issuer.subject) || !Buffer.from(key).equals(issuer.publicKey);
-      }),
-    );
+    const nodes = store.view((tx) => tx.list('node'));
+    const former = nodesToConvert(cluster, nodes);
+    if (former.length === 0) return finish(context, cluster);
+    return hasNodeWithEarlierRoot(cluster, nodes) ? undefined : this.#ask(context, former);
   }
 
   /** @returns when to ask the next nodes. */
-  #ask(nodes: readonly Node[]): number {
-    const { store, clock } = this.#context;
+  #ask({ store, clock }: LoopContext, nodes: readonly Node[]): number {
     const now = clock.elapsed();
     const due = nodes
       .filter(({ id }) => now - (this.#asked.get(id) ?? -Infinity) >= askAgainMs)
@@ -90,17 +64,32 @@ export class RootRotation implements LoopTask {
     for (const { id } of due) this.#asked.set(id, now);
     return clock.date() + batch.pauseMs;
   }
+}
 
-  #finish(stored: Cluster): void {
-    const { store, logger } = this.#context;
-    const { rootCa } = stored;
-    if (!rootCa?.rootRotation) return;
-    const { caCert, caKey } = rootCa.rootRotation;
-    const text = (bytes: Uint8Array) => Buffer.from(bytes).toString('latin1');
-    const cluster = clone(ClusterSchema, stored);
-    cluster.rootCa = clone(RootCASchema, clusterRootCa({ certificate: text(caCert), key: text(caKey) }, stored.fips));
-    cluster.rootCa.lastForcedRotation = rootCa.lastForcedRotation;
-    store.update((tx) => tx.update('cluster', cluster));
-    logger.info({ root: cluster.rootCa.caCertHash }, 'the root CA was rotated');
-  }
+const latin1 = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString('latin1');
+
+/** Such a node has missed the end of the last rotation. It would not trust a manager's certificate of this one. */
+function hasNodeWithEarlierRoot({ rootCa }: Cluster, nodes: readonly Node[]): boolean {
+  const textOf = (pem: Uint8Array | undefined): string => new TextDecoder().decode(pem).trim();
+  const trusted = nodes.map(({ description }) => textOf(description?.tlsInfo?.trustRoot));
+  return trusted.some((root) => root !== '' && root !== textOf(rootCa?.caCert));
+}
+
+function nodesToConvert({ rootCa }: Cluster, nodes: readonly Node[]): Node[] {
+  const issuer = issuerInfo(latin1(rootCa?.rootRotation?.caCert));
+  return nodes.filter(({ description }) => {
+    const { certIssuerSubject: subject = [], certIssuerPublicKey: key = [] } = description?.tlsInfo ?? {};
+    return !Buffer.from(subject).equals(issuer.subject) || !Buffer.from(key).equals(issuer.publicKey);
+  });
+}
+
+function finish({ store, logger }: LoopContext, stored: Cluster): undefined {
+  const { rootCa } = stored;
+  if (!rootCa?.rootRotation) return;
+  const { caCert, caKey } = rootCa.rootRotation;
+  const cluster = clone(ClusterSchema, stored);
+  cluster.rootCa = clone(RootCASchema, clusterRootCa({ certificate: latin1(caCert), key: latin1(caKey) }, stored.fips));
+  cluster.rootCa.lastForcedRotation = rootCa.lastForcedRotation;
+  store.update((tx) => tx.update('cluster', cluster));
+  logger.info({ root: cluster.rootCa.caCertHash }, 'the root CA was rotated');
 }
