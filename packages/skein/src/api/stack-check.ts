@@ -5,12 +5,11 @@ import { SkeinError } from '../base/index.ts';
 import { type Service, ServiceSchema } from '../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../base/swarmkit/gen/specs_pb.js';
 import { AnnotationsSchema } from '../base/swarmkit/gen/types_pb.js';
-import { checkConfigSpec } from '../swarm/manager/control/configs.ts';
 import { checkClaims } from '../swarm/manager/control/https-labels.ts';
 import { applyLabels } from '../swarm/manager/control/labels.ts';
 import { checkFileName, checkName } from '../swarm/manager/control/names.ts';
 import { checkNetworkSettings } from '../swarm/manager/control/networks.ts';
-import { checkSecretSpec } from '../swarm/manager/control/secrets.ts';
+import { checkPayloadSpec } from '../swarm/manager/control/payloads.ts';
 import { checkServiceSpec } from '../swarm/manager/control/service-spec.ts';
 import { checkHostNetwork, checkPorts } from '../swarm/manager/control/services.ts';
 import { endpointSpec } from './convert/endpoint.ts';
@@ -75,8 +74,10 @@ export function fileErrors(kind: 'secret' | 'config', key: string, name: string,
   return refusalOf(`${kind} ${key}`, () => {
     checkFileName(create(AnnotationsSchema, { name }));
     if (spec === undefined) return;
-    if (kind === 'secret') checkSecretSpec(secretSpec.decode(spec, 'SecretSpec'));
-    else checkConfigSpec(configSpec.decode(spec, 'ConfigSpec'));
+    checkPayloadSpec(
+      kind,
+      kind === 'secret' ? secretSpec.decode(spec, 'SecretSpec') : configSpec.decode(spec, 'ConfigSpec'),
+    );
   });
 }
 

@@ -1,11 +1,11 @@
 import type { Duplex } from 'node:stream';
 import { clone } from '@bufbuild/protobuf';
-import { type Logger, SkeinError, systemClock } from '../../base/index.ts';
+import { SkeinError, systemClock, withTimeout } from '../../base/index.ts';
 import { releaseProblem } from '../../base/swarmkit/features.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import type { ClusterSpec, NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
+import type { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
-import { type CertificateAuthority, clusterRootCa, type NodeIdentity } from '../identity/index.ts';
+import { type CertificateAuthority, clusterRootCa } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import {
   type CurrentOptions,
@@ -15,25 +15,27 @@ import {
   type Replication,
   type ReplicationMember,
 } from '../replication/index.ts';
-import type { NodeVolumes } from '../rpc/index.ts';
 import { NotLeader, type Store } from '../store/index.ts';
 import type { NetworkAllocationOptions } from './addresses/index.ts';
 import { beginRestoreWait } from './addresses/restore-wait.ts';
 import { commonServices } from './common-services.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
-import { createClusterObjects } from './control/predefined.ts';
+import { createClusterObjects, type NewCluster } from './control/predefined.ts';
 import type { Control } from './control/types.ts';
-import type { HttpProxies } from './goals/https/index.ts';
 import { recallAfterRestore } from './goals/recall.ts';
-import { Leader } from './leader.ts';
-import type { LocalRoute } from './loops.ts';
+import { type HostOptions, type Leader, startLeader } from './leader.ts';
 import { OwnCertificate } from './members/ca/index.ts';
 import { FileEncryption, lockApplied } from './members/file-encryption.ts';
-import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './members/group/index.ts';
-import type { WireguardOffer } from './members/wireguard.ts';
+import {
+  KeyExchange,
+  LeaderWatch,
+  Peers,
+  type PeersOptions,
+  requestInvitation,
+  requestRemoval,
+} from './members/group/index.ts';
 import { Forwarder, ManagerPort } from './port/index.ts';
 import type { ClusterLogs } from './sessions/logs/types.ts';
-import type { HostWitness } from './sessions/witness.ts';
 
 /** How long a node that asks for the root CA waits for the other managers. */
 const rootTimeoutMs = 1_000;
@@ -44,45 +46,22 @@ const removalTimeoutMs = 10_000;
 const notRemoved = 'the other managers could not remove this one: remove it with "docker node rm"';
 
 /** Settings of a new cluster. The rest comes from the first manager's identity. */
-export interface NewClusterOptions {
-  readonly clusterId: string;
+export interface NewClusterOptions extends Omit<NewCluster, 'rootCa' | 'node' | 'allocation'> {
   readonly authority: CertificateAuthority;
   readonly availability: NodeSpec_Availability;
-  readonly defaultAddressPool: readonly string[];
-  readonly subnetSize: number;
-  readonly dataPathPort: number;
   /** The ingress network has to fit it. */
   readonly hostNetwork?: NetworkAllocationOptions['firstHost'];
-  /** This node's end of the tunnels, if WireGuard carries the traffic between nodes. */
-  readonly tunnel?: WireguardOffer | undefined;
-  readonly hasChosenVxlan?: boolean;
-  readonly spec: ClusterSpec | undefined;
 }
 
-export interface ManagerOptions {
+export interface ManagerOptions extends HostOptions, PeersOptions {
   /** The store's directory. */
   readonly directory: string;
   /** Encrypt the store. */
   readonly keys: ManagerKeys;
-  readonly identity: NodeIdentity;
   readonly listen: { readonly host: string; readonly port: number };
-  /** `host:port` at which other nodes reach this manager. */
-  readonly advertise: string;
-  readonly logger: Logger;
-  /** @returns another manager's address as this node's last session has named it. */
-  readonly addressInSession?: ((nodeId: string) => string | undefined) | undefined;
   /** As in `ReplicationOptions`. */
   readonly electionMs?: number | undefined;
   readonly quotaBytes?: number | undefined;
-  /** Routes of this host. Networks must not overlap them. */
-  readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
-  /** See `upgradeSwarm`. */
-  readonly hostBeganWithWait?: boolean | undefined;
-  /** Whether this host can reach the nodes' hosts. */
-  readonly witness?: HostWitness | undefined;
-  readonly nodeVolumes?: NodeVolumes | undefined;
-  /** For the requests to an ACME authority. */
-  readonly httpProxies?: (() => HttpProxies) | undefined;
   /** Only given by `swarm init`. */
   readonly newCluster?: NewClusterOptions;
   /**
@@ -136,10 +115,10 @@ export class Manager implements AsyncDisposable {
 
   /** @throws Error if the store cannot be opened or the port is taken. Nothing is left running then. */
   static async start(options: ManagerOptions): Promise<Manager> {
-    const { identity, logger, advertise, addressInSession } = options;
+    const { identity, logger, advertise } = options;
     const clusterId = identity.credentials.organization;
     await using parts = new AsyncDisposableStack();
-    const peers = new Peers({ identity, advertise, logger, addressInSession });
+    const peers = new Peers(options);
     const port = parts.use(await ManagerPort.open({ ...options, clusterId, streams: peers.streams }));
     const restore = noticeRestore(options.directory, options.forceNewCluster !== undefined);
     const replication = parts.use(await openStore(options, peers));
@@ -185,7 +164,7 @@ export class Manager implements AsyncDisposable {
     });
     peers.serveKeys((stream, nodeId) => exchange.serve(stream, nodeId));
     await replication.whileLeading(async () => {
-      const services = await Leader.start({ ...options, replication, peers, own, exchange, clusterId, refusals });
+      const services = await startLeader({ ...options, replication, peers, own, exchange, clusterId, refusals });
       leader.services = services;
       logger.info('this manager leads the swarm');
       return {
@@ -282,7 +261,7 @@ export class Manager implements AsyncDisposable {
     try {
       if (this.#replication.state === 'leading') await this.#replication.transfer();
       const others = this.members.filter(({ nodeId }) => nodeId !== identity.nodeId);
-      const addresses = others.flatMap(({ nodeId }) => this.#addressOf(nodeId) ?? []);
+      const addresses = others.flatMap(({ nodeId }) => this.#peers.addressOf(nodeId) ?? []);
       await requestRemoval({ identity, addresses, signal });
     } catch (error) {
       logger.warn({ err: error }, notRemoved);
@@ -291,11 +270,6 @@ export class Manager implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#parts.disposeAsync();
-  }
-
-  #addressOf(nodeId: string): string | undefined {
-    const stored = this.#replication.store.view((tx) => tx.get('node', nodeId))?.managerStatus?.addr;
-    return this.#peers.learnedAddress(nodeId) ?? stored;
   }
 }
 
@@ -314,7 +288,7 @@ async function openStore(options: ManagerOptions, peers: Peers): Promise<Replica
   };
   if (join === undefined)
     return openReplication({ ...common, begin: { kind: options.forceNewCluster ? 'force-new' : 'resume' } });
-  const signal = AbortSignal.any([join.signal, AbortSignal.timeout(joinTimeoutMs)]);
+  const signal = withTimeout(join.signal, joinTimeoutMs);
   const call = { identity, addresses: join.addresses, signal };
   const { invitation, managers, dataKeys, unlockKey } = await requestInvitation(call, advertise);
   for (const manager of managers) peers.learn(manager.nodeId, manager.address);
@@ -334,7 +308,7 @@ async function openStore(options: ManagerOptions, peers: Peers): Promise<Replica
 /** Waits for what the other managers know, but not for long: without a majority, an old root CA is better than none. */
 async function asCurrentAsPossible(replication: Replication, signal: AbortSignal): Promise<void> {
   if (replication.state === 'alone') return;
-  await replication.current(AbortSignal.any([signal, AbortSignal.timeout(rootTimeoutMs)])).catch(() => undefined);
+  await replication.current(withTimeout(signal, rootTimeoutMs)).catch(() => undefined);
 }
 
 /** A manager that does not lead yet may not write either, even if its store would accept it. */

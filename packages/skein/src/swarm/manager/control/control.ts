@@ -1,6 +1,5 @@
 import { checkWebhook, putWebhook } from '../timeline/index.ts';
 import { clusterControl } from './cluster.ts';
-import { configControl } from './configs.ts';
 import { drainControl } from './drains.ts';
 import { grantControl } from './grants.ts';
 import { httpsControl } from './https.ts';
@@ -9,8 +8,8 @@ import { networkLabelControl } from './network-labels.ts';
 import { networkControl } from './networks.ts';
 import { nodeControl } from './nodes.ts';
 import type { ControlOptions } from './options.ts';
+import { payloadControl } from './payloads.ts';
 import { rebalanceControl } from './rebalance.ts';
-import { secretControl } from './secrets.ts';
 import { serviceControl } from './services.ts';
 import type { Control } from './types.ts';
 import { vacateControl } from './vacating.ts';
@@ -35,8 +34,7 @@ export function createControl(options: ControlOptions): Control {
     ...serviceControl(options),
     findTask: (reference) => options.store.view((tx) => find(tx, 'task', reference)),
     orderedImages: (nodeId) => options.orders?.of(nodeId).flatMap(({ container }) => container ?? []) ?? [],
-    ...secretControl(options),
-    ...configControl(options),
+    ...payloadControl(options),
     ...rebalanceControl(options),
     volumes,
     drains: drainControl(options, volumes),

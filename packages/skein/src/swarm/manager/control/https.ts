@@ -1,4 +1,5 @@
 /** Changes the settings of HTTPS, and asks for certificates. */
+
 import { clone, create } from '@bufbuild/protobuf';
 import { defaultProxyImage } from '../../../base/containers/proxy-image.ts';
 import { didYouMean, SkeinError } from '../../../base/index.ts';
@@ -6,7 +7,6 @@ import { quoted, skeinLabels } from '../../../base/labels/index.ts';
 import { hasFeature } from '../../../base/swarmkit/features.ts';
 import { HttpsSettingsSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type ContainerSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import {
   allowedAt,
@@ -19,6 +19,7 @@ import {
   settingsOf,
 } from '../goals/https/index.ts';
 import { replaceSpec } from '../goals/working-spec.ts';
+import { isDown } from '../model/tasks.ts';
 import { theCluster } from './cluster.ts';
 import type { ControlOptions } from './options.ts';
 import type { Control } from './types.ts';
@@ -67,9 +68,7 @@ export function httpsControl({
 /** Gives the proxy this release's default image. That waits for the last node's upgrade, so that no daemon restarts meanwhile. */
 export function upgradeProxyImage(tx: WriteTransaction): void {
   if (imageUpgradeOf(tx) !== 'due') return;
-  const nodes = tx
-    .list('node')
-    .filter((node) => node.status?.state !== NodeStatus_State.DOWN && hasFeature(node, 'https'));
+  const nodes = tx.list('node').filter((node) => !isDown(node) && hasFeature(node, 'https'));
   if (!nodes.every((node) => hasFeature(node, defaultProxyImage.tag))) return;
   const image = defaultProxyImage.pinned;
   const { https = create(HttpsSettingsSchema), ...cluster } = theCluster(tx);

@@ -13,6 +13,7 @@ import {
   defaultIpamDriver,
   findIngress,
   growNetwork,
+  isPredefined,
   isProxyNetwork,
   networkName,
   parseAddress,
@@ -50,10 +51,7 @@ export function networkControl({
       }),
     growNetwork: (id, subnets) =>
       store.update((tx) => {
-        for (const config of subnets) {
-          checkAddresses(config);
-          checkReserved(config);
-        }
+        for (const config of subnets) checkIpamConfig(config);
         return growNetwork(tx, get(tx, 'network', id), subnets, { localRoutes, quarantine, warn });
       }),
     setAttachable: (id, attachable) =>
@@ -121,10 +119,12 @@ export function checkNetworkSettings(spec: NetworkSpec): void {
     throw new RpcError('Unimplemented', `network ${name}: the ingress network has IPv4 only; leave --ipv6 out`);
   const ipamDriver = spec.ipam?.driver?.name || defaultIpamDriver;
   if (ipamDriver !== defaultIpamDriver) throw new SkeinError('NotFound', `plugin "${ipamDriver}" not found`);
-  for (const config of spec.ipam?.configs ?? []) {
-    checkAddresses(config);
-    checkReserved(config);
-  }
+  for (const config of spec.ipam?.configs ?? []) checkIpamConfig(config);
+}
+
+function checkIpamConfig(config: IPAMConfig): void {
+  checkAddresses(config);
+  checkReserved(config);
 }
 
 function checkDriver(spec: NetworkSpec): void {
@@ -164,7 +164,7 @@ function checkAddresses({ subnet, range, gateway }: IPAMConfig): void {
 /** A network can be removed when no service and no wanted task uses it. Stopping tasks keep its addresses in use. */
 function checkRemoval(tx: ReadTransaction, network: Network): void {
   const { id } = network;
-  if (network.spec?.annotations?.labels[predefinedLabel] === 'true')
+  if (isPredefined(network))
     throw new RpcError(
       'FailedPrecondition',
       `network ${id} (${networkName(network)}) is a swarm predefined network and cannot be removed`,

@@ -1,4 +1,5 @@
 /** Checks the policy labels of services and networks. Only changes are checked: earlier releases stored any label. */
+
 import { type Feature, hasFeature, printable, RpcError, rpcInvalid } from '../../../base/index.ts';
 import { skeinLabels } from '../../../base/labels/index.ts';
 import {
@@ -10,7 +11,7 @@ import {
   readLabels,
 } from '../../../base/policy/index.ts';
 import type { Network, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { containerOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import {
   enforcesEgress,
@@ -21,7 +22,7 @@ import {
   networkIdsOf,
   rulesOf,
 } from '../addresses/policy.ts';
-import { isOnNode, isWanted } from '../model/tasks.ts';
+import { isDown, isOnNode, isWanted } from '../model/tasks.ts';
 
 const shownMembers = 5;
 
@@ -84,10 +85,7 @@ function changedKeys(labels: Labels, before: Labels): string[] {
   return Object.keys(labels).filter((key) => isPolicyLabel(key) && labels[key] !== before[key]);
 }
 
-function containerLabels(service: Service | undefined): Labels {
-  const runtime = service?.spec?.task?.runtime;
-  return runtime?.case === 'container' ? runtime.value.labels : {};
-}
+const containerLabels = (service: Service | undefined): Labels => containerOf(service?.spec)?.labels ?? {};
 
 function driverObstacle({ spec }: Network): string | undefined {
   const driver = spec?.driverConfig?.name || 'overlay';
@@ -114,7 +112,7 @@ function refuseUnable(tx: ReadTransaction, tasks: readonly Task[], feature: Feat
   const unable = tasks.flatMap((task) => {
     const node = tx.get('node', task.nodeId);
     if (node === undefined || hasFeature(node, feature) || !isOnNode(task)) return [];
-    if (!isWanted(task) && node.status?.state === NodeStatus_State.DOWN) return [];
+    if (!isWanted(task) && isDown(node)) return [];
     return [`${memberName(task)} on ${node.description?.hostname || node.id}`];
   });
   if (unable.length === 0) return;

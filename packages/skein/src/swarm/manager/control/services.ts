@@ -4,7 +4,7 @@ import { proxyPorts } from '../../../base/labels/index.ts';
 import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { PortConfig } from '../../../base/swarmkit/gen/types_pb.js';
-import { allPorts } from '../../spec/index.ts';
+import { allPorts, containerOf } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import {
   attachmentConfigs,
@@ -26,8 +26,8 @@ import { checkHttps, checkNewProxy, refuseRemovalOfProxy } from './https-labels.
 import { applyLabels } from './labels.ts';
 import { find, get, startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import { visibleSecret } from './payloads.ts';
 import { checkServicePolicy } from './policy.ts';
-import { visibleSecret } from './secrets.ts';
 import { checkServiceSpec } from './service-spec.ts';
 import type { Control } from './types.ts';
 
@@ -61,15 +61,15 @@ export function serviceControl({ store, localRoutes, quarantine, now = Date.now 
     findService: (reference) => store.view((tx) => find(tx, 'service', reference)),
     updateService: (id, version, spec, { rollback, labels, deploymentId }) =>
       write((tx) => {
-        const service = clone(ServiceSchema, get(tx, 'service', id));
+        const before = get(tx, 'service', id);
+        const service = clone(ServiceSchema, before);
         startFrom(service, version);
         if (deploymentId) service.deploymentId = deploymentId;
         if (rollback === 'previous') rollBack(service, now(), labels);
         else replaceSpec(tx, service, accept(tx, spec, service.spec), version, now());
-        if (isJob(service))
-          planJob(tx, service, now(), { before: tx.get('service', id), isRollback: rollback === 'previous' });
-        checkHttps(tx, service, tx.get('service', id), now());
-        checkAgainstOthers(tx, service, tx.get('service', id));
+        if (isJob(service)) planJob(tx, service, now(), { before, isRollback: rollback === 'previous' });
+        checkHttps(tx, service, before, now());
+        checkAgainstOthers(tx, service, before);
         tx.update('service', service);
         return service;
       }),
@@ -166,9 +166,7 @@ export function checkPorts(service: Service, others: readonly Service[]): void {
 }
 
 function checkReferencedObjects(tx: ReadTransaction, service: Service): void {
-  const runtime = service.spec?.task?.runtime;
-  if (runtime?.case !== 'container') return;
-  const { secrets, configs } = runtime.value;
+  const { secrets = [], configs = [] } = containerOf(service.spec) ?? {};
   refuseMissing(
     'secret',
     secrets.flatMap(({ secretId, secretName }) =>

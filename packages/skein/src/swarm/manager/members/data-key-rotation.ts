@@ -1,7 +1,8 @@
-import { Backoff, errorText, type Logger, Wakeup } from '../../../base/index.ts';
+import { Backoff, errorText, type Logger } from '../../../base/index.ts';
 import type { ManagerKeys } from '../../keys/index.ts';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { Store } from '../../store/index.ts';
+import { Worker } from '../model/worker.ts';
 import type { KeyExchange } from './group/index.ts';
 import { type DataKeyPhase, dataKeyOf, unlockKeyOf, withDataKey } from './unlock-key.ts';
 
@@ -23,52 +24,34 @@ export interface DataKeyRotationOptions {
  */
 export class DataKeyRotation implements AsyncDisposable {
   readonly #options: DataKeyRotationOptions;
-  readonly #closing = new AbortController();
-  readonly #wakeup = new Wakeup();
-  readonly #unwatch: () => void;
-  readonly #running: Promise<void>;
-  #timer: NodeJS.Timeout | undefined;
+  readonly #worker: Worker;
   readonly #backoff = new Backoff(pace);
 
   constructor(options: DataKeyRotationOptions) {
     this.#options = options;
-    this.#unwatch = options.store.watch((events) => {
-      if (events.some(({ table }) => table === 'cluster')) this.#wakeup.notify();
-    });
-    this.#wakeup.notify();
-    this.#running = this.#run();
+    this.#worker = new Worker(
+      options.store,
+      ({ table }) => table === 'cluster',
+      (signal) => this.#run(signal),
+    );
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#closing.abort();
-    clearTimeout(this.#timer);
-    this.#unwatch();
-    await this.#running;
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#worker[Symbol.asyncDispose]();
   }
 
-  async #run(): Promise<void> {
-    while (await this.#wakeup.next(this.#closing.signal)) {
-      try {
-        if (await this.#step()) this.#backoff.reset();
-        else this.#later();
-      } catch (error) {
-        if (this.#closing.signal.aborted) return;
-        this.#options.logger.warn(
-          { error: errorText(error) },
-          'could not encrypt the cluster with a new key; retrying',
-        );
-        this.#later();
-      }
+  async #run(signal: AbortSignal): Promise<void> {
+    try {
+      if (await this.#step(signal)) return this.#backoff.reset();
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#options.logger.warn({ error: errorText(error) }, 'could not encrypt the cluster with a new key; retrying');
     }
-  }
-
-  #later(): void {
-    clearTimeout(this.#timer);
-    if (!this.#closing.signal.aborted) this.#timer = setTimeout(() => this.#wakeup.notify(), this.#backoff.next());
+    this.#worker.runAgainIn(this.#backoff.next());
   }
 
   /** Takes the next step. Recording it wakes this loop again. @returns false if the step has to wait. */
-  async #step(): Promise<boolean> {
+  async #step(signal: AbortSignal): Promise<boolean> {
     const { store, keys, logger } = this.#options;
     const cluster = store.view((tx) => tx.list('cluster'))[0];
     const dataKey = cluster && dataKeyOf(cluster);
@@ -79,7 +62,7 @@ export class DataKeyRotation implements AsyncDisposable {
     if (!dataKey || (dataKey.phase === 'announced' && !keys.has(dataKey.id))) {
       this.#record(keys.prepare(), 'announced');
     } else if (dataKey.phase === 'announced') {
-      await this.#options.exchange.exchange(this.#closing.signal);
+      await this.#options.exchange.exchange(signal);
       if (!this.#isWidelyKnown(dataKey.id)) return false;
       keys.use(dataKey.id);
       this.#record(dataKey.id, 'used');

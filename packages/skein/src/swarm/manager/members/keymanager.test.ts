@@ -6,7 +6,6 @@ import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeDescriptionSchema, NodeStatus_State, NodeStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { nodeControl } from '../control/nodes.ts';
 import { TestCluster } from '../testing/cluster.ts';
-import { replaceNode } from './ca/signer.ts';
 
 const hour = 3_600_000;
 
@@ -81,7 +80,7 @@ test('while a dockerd is away, keys rotate only at their usual times, because it
   assert.deepEqual(times(cluster), before);
   cluster.store.update((tx) => {
     const status = create(NodeStatusSchema, { state: NodeStatus_State.READY });
-    replaceNode(tx, tx.get('node', away) ?? assert.fail(), { status });
+    tx.update('node', { ...(tx.get('node', away) ?? assert.fail()), status });
   });
   cluster.clock.advance(60_000);
   assert.notDeepEqual(times(cluster), before);

@@ -163,6 +163,9 @@ export function isJob(service: Service): boolean {
 }
 
 export const isDown = (node: Node | undefined): boolean => node?.status?.state === NodeStatus_State.DOWN;
+
+/** Not even its kernel answers, so it runs no containers that the others could reach. */
+export const isGone = (node: Node | undefined): boolean => isDown(node) && !node?.status?.hostAnswers;
 export const isDrained = (node: Node | undefined): boolean => node?.spec?.availability === NodeSpec_Availability.DRAIN;
 
 /** @returns whether a node can keep tasks: it exists and is neither down nor drained. */

@@ -60,15 +60,12 @@ export function authorization(store: Pick<Store, 'view'>, clusterId: string): In
     const service = request.service.typeName;
     const roles = authorizedRoles[`${service}/${request.method.name}`] ?? authorizedRoles[service] ?? [];
     const peer = request.contextValues.get(peerKey);
-    const identify = () => authorize(peer.subject, peer.address, request.header, roles === 'anyone' ? nodes : roles);
-    const authorize = (
-      subject: CertificateSubject | undefined,
-      address: string,
-      header: Headers,
-      expected: readonly string[],
-    ) => {
+    const identify = (): CallingNode => {
+      const { subject, address } = peer;
+      const expected = roles === 'anyone' ? nodes : roles;
       const check = { store, clusterId };
-      if (header.get(forwarded.mark) === 'true') return authorizeForwarded(check, subject, header, expected);
+      if (request.header.get(forwarded.mark) === 'true')
+        return authorizeForwarded(check, subject, request.header, expected);
       try {
         return { nodeId: authorizeSubject(check, subject, expected), address, isForwarded: false };
       } catch (error) {

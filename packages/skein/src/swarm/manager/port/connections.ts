@@ -63,6 +63,7 @@ export interface ConnectionsOptions {
   readonly limits: ServerLimits;
   readonly identity: Pick<NodeIdentity, 'credentials'>;
   readonly calls: CallHandler;
+  /** The protocols that other managers may open besides gRPC, by ALPN name. */
   readonly streams?: ManagerStreams | undefined;
   /** Whether a certificate from the cluster's root belongs to a current node. */
   readonly isMember: (subject: CertificateSubject) => boolean;
@@ -210,8 +211,7 @@ export class Connections {
     const { nodeId } = subject;
     const isManager = subject.units.includes(managerRole);
     const calls = isManager ? this.#options.limits.managerCalls : this.#options.limits.nodeCalls;
-    const party = this.#parties.get(nodeId) ?? { budget: new CallBudget(calls), connections: 0 };
-    this.#parties.set(nodeId, party);
+    const party = this.#parties.getOrInsertComputed(nodeId, () => ({ budget: new CallBudget(calls), connections: 0 }));
     party.connections++;
     const options = (isManager ? managerSession : nodeSession)(calls.calls);
     const session = this.#open(socket, subject, options, party.budget);

@@ -2,13 +2,10 @@ import { constants } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
-import type { Logger } from '../../../base/index.ts';
-import type { CertificateSubject, NodeIdentity } from '../../identity/index.ts';
-import { Connections, type ManagerStreams } from './connections.ts';
-import type { CallHandler } from './grpc-calls.ts';
+import type { NodeIdentity } from '../../identity/index.ts';
+import { Connections, type ConnectionsOptions } from './connections.ts';
 import { defaultLimits, fitToDescriptors, type ServerLimits } from './limits.ts';
 import { remoteAddressOf } from './peer.ts';
-import type { RefusalLog } from './refusal-log.ts';
 
 /** TCP keep-alive finds connections whose host is gone. */
 const keepAliveDelayMs = 30_000;
@@ -19,17 +16,11 @@ const descriptorErrors: readonly (string | undefined)[] = ['EMFILE', 'ENFILE'];
 /** As in Go, both mean all IPv4 and IPv6 addresses. Node.js listens on these if no host is given. */
 const allAddresses: readonly string[] = ['0.0.0.0', '::'];
 
-export interface ListenerOptions {
+export interface ListenerOptions extends Omit<ConnectionsOptions, 'limits'> {
   readonly host: string;
   /** 0 chooses a free port. */
   readonly port: number;
   readonly identity: NodeIdentity;
-  readonly calls: CallHandler;
-  readonly isMember: (subject: CertificateSubject) => boolean;
-  /** The protocols that other managers may open besides gRPC, by ALPN name. */
-  readonly streams?: ManagerStreams | undefined;
-  readonly refusals: RefusalLog;
-  readonly logger: Logger;
   readonly limits?: ServerLimits | undefined;
 }
 

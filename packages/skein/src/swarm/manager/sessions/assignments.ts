@@ -13,10 +13,6 @@ import { stateOf } from '../model/tasks.ts';
 
 type Item = NonNullable<Assignment['item']>;
 type DependencyKind = 'secret' | 'config';
-interface Dependency {
-  readonly kind: DependencyKind;
-  readonly id: string;
-}
 
 /**
  * The assignments of one node, and the changes since the last message (swarmkit manager/dispatcher/assignments.go). A
@@ -127,18 +123,14 @@ function readDependency(transaction: ReadTransaction, kind: DependencyKind, id: 
   return value === undefined || value.spec?.driver !== undefined ? undefined : { case: 'secret', value };
 }
 
-/** Each dependency once, whether the container or `resource_references` names it. */
-function dependenciesOf(task: Task): Dependency[] {
-  const found = new Map<string, Dependency>();
-  const add = (kind: DependencyKind, id: string) => found.set(`${kind}/${id}`, { kind, id });
-  const runtime = task.spec?.runtime;
-  if (runtime?.case === 'container') {
-    for (const { secretId } of runtime.value.secrets) add('secret', secretId);
-    for (const { configId } of runtime.value.configs) add('config', configId);
+/** The container and `resource_references` may both name a dependency. */
+function* dependenciesOf({ spec }: Task): Generator<{ kind: DependencyKind; id: string }> {
+  if (spec?.runtime.case === 'container') {
+    for (const { secretId } of spec.runtime.value.secrets) yield { kind: 'secret', id: secretId };
+    for (const { configId } of spec.runtime.value.configs) yield { kind: 'config', id: configId };
   }
-  for (const { resourceId, resourceType } of task.spec?.resourceReferences ?? []) {
-    if (resourceType === ResourceType.SECRET) add('secret', resourceId);
-    if (resourceType === ResourceType.CONFIG) add('config', resourceId);
+  for (const { resourceId, resourceType } of spec?.resourceReferences ?? []) {
+    if (resourceType === ResourceType.SECRET) yield { kind: 'secret', id: resourceId };
+    if (resourceType === ResourceType.CONFIG) yield { kind: 'config', id: resourceId };
   }
-  return [...found.values()];
 }

@@ -1,7 +1,7 @@
 import { create, equals } from '@bufbuild/protobuf';
 import { type Duration, durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
 import type { ContextValues, HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { type Clock, delay, type Logger, RpcError, Wakeup } from '../../../base/index.ts';
+import { delay, RpcError, Wakeup } from '../../../base/index.ts';
 import { releaseProblem } from '../../../base/swarmkit/features.ts';
 import {
   type AssignmentChange,
@@ -17,10 +17,9 @@ import {
   type SessionRequest,
   type UpdateTaskStatusRequest,
 } from '../../../base/swarmkit/gen/dispatcher_pb.js';
-import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type WeightedPeer, WeightedPeerSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { NotLeader } from '../../store/index.ts';
-import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
+import type { ReadTransaction, StoreEvent } from '../../store/types.ts';
 import type { RestoreWait } from '../addresses/restore-wait.ts';
 import { noteForgottenNode } from '../data/roll-call.ts';
 import { Fences } from '../data/writers/fences.ts';
@@ -29,7 +28,7 @@ import { type DataPathChanger, dataPathSettings } from '../members/data-path/ind
 import { runsSkein } from '../members/group/requirements.ts';
 import { checkDescription, checkedStatus, checkedUnfitness, withoutUnfiltered } from '../members/reported.ts';
 import { concernsTunnels, gossipAddress } from '../members/wireguard.ts';
-import { Loop } from '../model/loop.ts';
+import { Loop, type LoopContext } from '../model/loop.ts';
 import { NodeListeners } from '../model/node-listeners.ts';
 import {
   assignmentBatchMs,
@@ -38,7 +37,6 @@ import {
   gossipDelayMs,
   gracePeriods,
   managerWeight,
-  messages,
   overloadPeriods,
   silentHostPeriods,
 } from '../model/sessions.ts';
@@ -60,13 +58,10 @@ import { afterShutdown } from './shutdown.ts';
 import { StatusBatch } from './status-batch.ts';
 import type { HostWitness } from './witness.ts';
 
-export interface DispatcherOptions {
-  readonly store: Store;
+export interface DispatcherOptions extends LoopContext {
   readonly clusterId: string;
   /** The manager's own node. */
   readonly nodeId: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** Without a witness, only heartbeats tell whether a node is down. */
   readonly witness?: HostWitness | undefined;
   readonly dataPath?: Pick<DataPathChanger, 'take'> | undefined;
@@ -116,7 +111,7 @@ export class Dispatcher {
       clock,
       isOverloaded,
       heartbeatPeriodMs: () => this.#heartbeatPeriodMs(),
-      expired: (silent) => this.#statuses.expired(silent, messages.heartbeatFailure),
+      expired: (silent) => this.#statuses.expired(silent),
     });
     try {
       this.#statuses.start(this.#heartbeatPeriodMs());
@@ -129,20 +124,14 @@ export class Dispatcher {
     this.#endedTasks = new EndedTasks({ ...options, changed: () => this.#notice([]), signal: this.#stopping.signal });
     this.#services = new ServiceListFeed(store, this.#endedTasks);
     this.#unwatch = store.watch((events) => this.#notice(events));
-    this.#hosts = options.witness && this.#watchHosts(options.witness);
+    const { witness } = options;
+    this.#hosts = witness && this.#watchHosts(witness);
     this.#downHosts =
-      options.witness &&
-      new DownHosts({
-        ...options,
-        witness: options.witness,
-        answers: (id, does) => this.#statuses.hostAnswers(id, does),
-      });
+      witness && new DownHosts({ ...options, witness, answers: (id, does) => this.#statuses.hostAnswers(id, does) });
     this.#fences = new Fences({
-      store,
-      clock,
-      logger,
+      ...options,
       graceMs: () => this.#heartbeatPeriodMs() * gracePeriods,
-      answers: async (address) => (await options.witness?.answers(address)) ?? false,
+      answers: async (address) => (await witness?.answers(address)) ?? false,
     });
     this.#fenceLoop = new Loop(options, this.#fences);
     this.#fenceLoop.start();
@@ -178,8 +167,9 @@ export class Dispatcher {
   }
 
   #watchHosts(witness: HostWitness): HostWatch {
-    const { store, clock, logger, nodeId: own } = this.#options;
+    const { store, nodeId: own } = this.#options;
     return new HostWatch({
+      ...this.#options,
       witness,
       nodes: () => {
         // The former leader's host may be gone. Without other managers, a restarted manager relies on heartbeats.
@@ -195,8 +185,6 @@ export class Dispatcher {
         this.#sessions.end(nodeId);
         this.#statuses.hostGone(nodeId, graceMs);
       },
-      clock,
-      logger,
     });
   }
 
@@ -394,19 +382,14 @@ export class Dispatcher {
   #updateTaskStatus(nodeId: string, request: UpdateTaskStatusRequest): object {
     this.#checkRunning();
     this.#sessions.get(nodeId, request.sessionId);
-    const known = this.#options.store.view((transaction) =>
-      request.updates.flatMap(({ taskId, status }) => {
-        const task = transaction.get('task', taskId);
-        // A restored store may have the node's task on no node, or on another. After an error, the node would repeat it forever.
-        return task?.nodeId !== nodeId || status === undefined ? [] : [{ task, status }];
-      }),
-    );
-    const now = this.#options.clock.date();
-    const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
-    const checked = known.map(({ task, status }) => ({
-      taskId: task.id,
-      status: withoutUnfiltered(checkedStatus(status, now), task, node),
-    }));
+    const { store, clock } = this.#options;
+    const node = store.view((transaction) => transaction.get('node', nodeId));
+    const checked = request.updates.flatMap(({ taskId, status }) => {
+      const task = store.view((transaction) => transaction.get('task', taskId));
+      // A restored store may have the node's task on no node, or on another. After an error, the node would repeat it forever.
+      if (task?.nodeId !== nodeId || status === undefined) return [];
+      return { taskId, status: withoutUnfiltered(checkedStatus(status, clock.date()), task, node) };
+    });
     for (const { taskId, status } of checked) this.#batch.add(taskId, afterShutdown(node, taskId, status));
     return {};
   }
@@ -441,7 +424,9 @@ export class Dispatcher {
 
   #heartbeatPeriodMs(): number {
     const { store, clusterId } = this.#options;
-    return heartbeatPeriodMs(store.view((transaction) => transaction.get('cluster', clusterId)));
+    const period = store.view((tx) => tx.get('cluster', clusterId))?.spec?.dispatcher?.heartbeatPeriod;
+    const milliseconds = period === undefined ? 0 : durationMs(period);
+    return milliseconds > 0 ? milliseconds : defaultHeartbeatPeriodMs;
   }
 
   #removed(nodeId: string): void {
@@ -456,12 +441,6 @@ export class Dispatcher {
 
 function assignsAttachment({ assignment }: AssignmentChange): boolean {
   return assignment?.item.case === 'task' && isAttachment(assignment.item.value);
-}
-
-function heartbeatPeriodMs(cluster: Cluster | undefined): number {
-  const period = cluster?.spec?.dispatcher?.heartbeatPeriod;
-  const milliseconds = period === undefined ? 0 : durationMs(period);
-  return milliseconds > 0 ? milliseconds : defaultHeartbeatPeriodMs;
 }
 
 /** @returns all managers, the leader first, then in the order in which they would campaign. Agents of Skein try them in this order. */

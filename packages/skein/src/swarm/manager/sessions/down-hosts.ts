@@ -1,8 +1,8 @@
-import { type Clock, errorText, type Logger, type Timer } from '../../../base/index.ts';
+import { errorText, type Timer } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import type { Store } from '../../store/index.ts';
 import { gossipAddress } from '../members/wireguard.ts';
+import type { LoopContext } from '../model/loop.ts';
 import { messages } from '../model/sessions.ts';
 import type { HostWitness } from './witness.ts';
 
@@ -10,13 +10,10 @@ export const pollMs = 1_000;
 /** Looks in a row without an answer after which a host is gone. */
 export const silentLooks = 3;
 
-export interface DownHostsOptions {
-  readonly store: Store;
+export interface DownHostsOptions extends LoopContext {
   readonly witness: HostWitness;
   /** Stores whether a node's host answers. */
   readonly answers: (nodeId: string, does: boolean) => void;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /**

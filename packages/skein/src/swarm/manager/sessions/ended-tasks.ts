@@ -5,10 +5,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, delay, shortId } from '../../../base/index.ts';
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { messages } from '../model/sessions.ts';
-import { isAlive, isOnNode, isWanted, stateOf } from '../model/tasks.ts';
+import { isAlive, isGone, isOnNode, isWanted, stateOf } from '../model/tasks.ts';
 import { pollMs, silentLooks } from './down-hosts.ts';
 import type { HostWitness } from './witness.ts';
 
@@ -69,7 +69,7 @@ export class EndedTasks {
       // A full network gives an address to the next task at once.
       for (const address of addressesOf(task)) this.#orphans.delete(address);
       const reused = addressesOf(task).filter((address) => this.#recent.delete(address));
-      return reused.length > 0 || isSilent(tx.get('node', task.nodeId));
+      return reused.length > 0 || isGone(tx.get('node', task.nodeId));
     }
     if (isOnNode(previous) && !tx.get('node', task.nodeId))
       for (const address of addresses) this.#orphans.set(address, task);
@@ -108,7 +108,7 @@ export class EndedTasks {
       if (this.#options.clock.elapsed() - endedAt > staleMs) this.#recent.delete(address);
     const givenUp = tx
       .list('node')
-      .filter(isSilent)
+      .filter(isGone)
       .flatMap(({ id, status }) => {
         // A task that nothing replaces keeps its connections until the node has missed its heartbeats.
         const isPatient = status?.message === messages.hostGone;
@@ -126,7 +126,3 @@ const addressesOf = ({ networks }: Task): string[] =>
 /** A standalone container's record does not name the task that attaches it. */
 const idOf = ({ id, spec }: Task): string =>
   spec?.runtime.case === 'attachment' ? shortId(spec.runtime.value.containerId) : id;
-
-/** Not even its kernel answers. */
-const isSilent = (node: Node | undefined): boolean =>
-  node?.status?.state === NodeStatus_State.DOWN && !node.status.hostAnswers;

@@ -2,10 +2,10 @@
 
 import { waitAmong } from '../../../base/containers/task-waits.ts';
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { waitsOf } from '../../../base/swarmkit/waits.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { createdMs, isAlive, isStopping, isWanted, stateOf } from '../model/tasks.ts';
+import { createdMs, isAlive, isDown, isStopping, isWanted, stateOf } from '../model/tasks.ts';
 
 /** A slot is in a crash loop after this many false starts in a row. */
 const falseStarts = 2;
@@ -13,7 +13,7 @@ const falseStarts = 2;
 /** @returns whether a task of the service runs or is on its way. With zero replicas, no node or a crash loop, none is. */
 export function expectsTask(tx: ReadTransaction, serviceId: string): boolean {
   const tasks = tx.tasksByService(serviceId);
-  const isNodeUp = ({ nodeId }: Task): boolean => tx.get('node', nodeId)?.status?.state !== NodeStatus_State.DOWN;
+  const isNodeUp = ({ nodeId }: Task): boolean => !isDown(tx.get('node', nodeId));
   // A task may find no node until its predecessor has freed a port, a volume or memory.
   const makesRoom = tasks.some((task) => isStopping(task) && isNodeUp(task));
   const hasPlace = (task: Task): boolean =>

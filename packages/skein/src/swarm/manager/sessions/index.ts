@@ -1,2 +1,2 @@
 /** sessions: the manager's side of the nodes' sessions. It reads and writes only nodes and tasks in the store. */
-export { Dispatcher } from './dispatcher.ts';
+export { Dispatcher, type DispatcherOptions } from './dispatcher.ts';

@@ -1,6 +1,6 @@
-import { clone, create, equals } from '@bufbuild/protobuf';
+import { create, equals } from '@bufbuild/protobuf';
 import { type Clock, errorText, type Logger, RepeatedMessages, retryMs, type Timer } from '../../../base/index.ts';
-import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -140,8 +140,8 @@ export class NodeStatuses {
   }
 
   /** The node's session ended because its heartbeats stopped. */
-  expired(nodeId: string, message: string): void {
-    this.#insist(nodeId, () => this.down(nodeId, message));
+  expired(nodeId: string): void {
+    this.#insist(nodeId, () => this.down(nodeId, messages.heartbeatFailure));
   }
 
   /** The node's daemon has announced its restart. The store has it, because another manager may lead by then. */
@@ -214,9 +214,8 @@ export class NodeStatuses {
       this.#logger.warn({ node: nodeId }, 'node stays down: its tasks are orphaned');
       this.#store.update((transaction) => {
         for (const task of transaction.tasksByNode(nodeId).filter(isOnNode)) {
-          const next = clone(TaskSchema, task);
-          next.status = Object.assign(next.status ?? create(TaskStatusSchema), { state: TaskState.ORPHANED });
-          transaction.update('task', next);
+          const status = { ...(task.status ?? create(TaskStatusSchema)), state: TaskState.ORPHANED };
+          transaction.update('task', { ...task, status });
         }
       });
     });

@@ -7,11 +7,10 @@ import {
   PolicyRulesSchema,
 } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Network, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { isProxyNetwork } from '../addresses/index.ts';
 import { canBeGuarded, labelsOf, nameOf, networkIdsOf, rulesOf } from '../addresses/policy.ts';
-import { isAlive, isOnNode } from '../model/tasks.ts';
+import { isAlive, isDown, isOnNode } from '../model/tasks.ts';
 
 /**
  * The policy labels that nodes get, computed once for all of them. Rules outlast a removed service or network until its
@@ -114,8 +113,7 @@ function objectOf(object: Service | Network, networkIds: string[]): PolicyObject
 /** A node that is down gets no new rules, and may keep its tasks for a day. */
 function mayRun(tx: ReadTransaction, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
-  const isUp = node !== undefined && node.status?.state !== NodeStatus_State.DOWN;
-  return isUp && isOnNode(task);
+  return node !== undefined && !isDown(node) && isOnNode(task);
 }
 
 function networksOf(task: Task): string[] {

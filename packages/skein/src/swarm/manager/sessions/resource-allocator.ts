@@ -6,7 +6,7 @@ import { type Network, type Task, TaskSchema } from '../../../base/swarmkit/gen/
 import type { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store } from '../../store/types.ts';
-import { AddressBook, networkName, permanentObstacle, type Quarantine } from '../addresses/index.ts';
+import { AddressBook, isOverlay, networkName, permanentObstacle, type Quarantine } from '../addresses/index.ts';
 import { isEnforced } from '../addresses/policy.ts';
 import { isAlive, isAttachment, isWanted } from '../model/tasks.ts';
 import { callerOf } from '../port/peer.ts';
@@ -33,9 +33,8 @@ export function resourceAllocator(
           throw new RpcError('FailedPrecondition', text);
         }
         // Nodes give out the addresses of other networks themselves.
-        const isOverlay = (network.spec?.driverConfig?.name || 'overlay') === 'overlay';
-        const addresses = isOverlay ? config.addresses : [];
-        if (isOverlay && addresses.length === 0 && quarantine)
+        const addresses = isOverlay(network) ? config.addresses : [];
+        if (isOverlay(network) && addresses.length === 0 && quarantine)
           requireRoom(transaction, new AddressBook(transaction, quarantine), network, containerId);
         for (const address of addresses) {
           const why = permanentObstacle(transaction, network, address);

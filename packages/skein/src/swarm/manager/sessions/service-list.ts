@@ -34,7 +34,7 @@ export class ServiceListFeed {
   constructor(store: Pick<Store, 'view'>, ended: EndedTasks) {
     this.#store = store;
     this.#ended = ended;
-    const all = store.view((tx) => tx.list('service').flatMap((service) => listed(tx, service) ?? []));
+    const all = store.view((tx) => tx.list('service').map((service) => listed(tx, service)));
     this.#current = { services: new Map(all.map((service) => [service.id, service])), endedTasks: ended.listed };
   }
 

@@ -1,32 +1,28 @@
 import { clone, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { remarkKinds, stepKinds, waitAmong, wordsFor } from '../../../base/containers/task-waits.ts';
-import type { Clock, Logger, Timer } from '../../../base/index.ts';
+import type { Timer } from '../../../base/index.ts';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { storedWaits, waitsOf } from '../../../base/swarmkit/waits.ts';
-import type { Store } from '../../store/types.ts';
+import type { LoopContext } from '../model/loop.ts';
 import { statusBatchMs } from '../model/sessions.ts';
 import { isImageFirst } from '../replacement/image-orders.ts';
+
+type StatusBatchOptions = LoopContext & { readonly managerId: string };
 
 /**
  * Collects the statuses from agents and writes them together every 100 ms, to save disk writes. The first one after a pause is
  * written at once.
  */
 export class StatusBatch {
-  readonly #store: Store;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #managerId: string;
+  readonly #options: StatusBatchOptions;
   /** The latest reported status by task ID. BOUNDED by the number of tasks: only known tasks are accepted. */
   readonly #pending = new Map<string, TaskStatus>();
   #timer: Timer | undefined;
   #writtenAt = Number.NEGATIVE_INFINITY;
 
-  constructor(options: { store: Store; clock: Clock; logger: Logger; managerId: string }) {
-    this.#store = options.store;
-    this.#clock = options.clock;
-    this.#logger = options.logger;
-    this.#managerId = options.managerId;
+  constructor(options: StatusBatchOptions) {
+    this.#options = options;
   }
 
   add(taskId: string, status: TaskStatus): void {
@@ -35,31 +31,33 @@ export class StatusBatch {
   }
 
   #schedule(earliest = this.#writtenAt + statusBatchMs): void {
-    this.#timer ??= this.#clock.setTimeout(
+    const { clock, logger } = this.#options;
+    this.#timer ??= clock.setTimeout(
       () => {
         try {
           this.flush();
         } catch (error) {
-          this.#logger.error({ err: error }, 'failed to write task statuses; retrying');
-          this.#schedule(this.#clock.elapsed() + statusBatchMs);
+          logger.error({ err: error }, 'failed to write task statuses; retrying');
+          this.#schedule(clock.elapsed() + statusBatchMs);
         }
       },
-      Math.max(0, earliest - this.#clock.elapsed()),
+      Math.max(0, earliest - clock.elapsed()),
     );
   }
 
   /** Writes the pending statuses. Ignores deleted tasks, and states lower than the stored one. */
   flush(): void {
-    this.#clock.clearTimeout(this.#timer);
+    this.#options.clock.clearTimeout(this.#timer);
     this.#timer = undefined;
     while (this.#pending.size > 0) this.#write();
   }
 
   /** Writes as many as fit into one transaction. */
   #write(): void {
+    const { store, clock, logger, managerId } = this.#options;
     const written: string[] = [];
-    const appliedAt = timestampFromMs(this.#clock.date());
-    this.#store.update((transaction) => {
+    const appliedAt = timestampFromMs(clock.date());
+    store.update((transaction) => {
       for (const [taskId, reported] of this.#pending) {
         if (transaction.isFull) return;
         written.push(taskId);
@@ -75,15 +73,12 @@ export class StatusBatch {
         status.err ||= shown ? wordsFor(shown) : '';
         status.waits = storedWaits(remark, ...waits);
         if (task === undefined || !isNews(task.status, status)) continue;
-        transaction.update('task', {
-          ...task,
-          status: Object.assign(status, { appliedBy: this.#managerId, appliedAt }),
-        });
-        this.#logger.debug({ task: taskId, state: reported.state, err: reported.err }, 'task status');
+        transaction.update('task', { ...task, status: { ...status, appliedBy: managerId, appliedAt } });
+        logger.debug({ task: taskId, state: reported.state, err: reported.err }, 'task status');
       }
     });
     for (const taskId of written) this.#pending.delete(taskId);
-    this.#writtenAt = this.#clock.elapsed();
+    this.#writtenAt = clock.elapsed();
   }
 }
 

@@ -1,9 +1,12 @@
 /** Words the change of a service. It names the image and the fields that changed, and never their values. Pure. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { type JsonValue, toJson } from '@bufbuild/protobuf';
+import { stackLabel } from '../../../base/policy/index.ts';
 import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
+import { containerOf } from '../../spec/index.ts';
 import type { StoreEvent } from '../../store/index.ts';
 import type { Happening } from './book.ts';
 
@@ -19,8 +22,7 @@ const fieldNames: Readonly<Record<string, string>> = {
   pullOptions: 'registryLogin',
 };
 
-export const stackOf = (labels: Readonly<Record<string, string>> | undefined): string =>
-  labels?.['com.docker.stack.namespace'] ?? '';
+export const stackOf = (labels: Readonly<Record<string, string>> | undefined): string => labels?.[stackLabel] ?? '';
 
 const membersOf = (value: JsonValue | undefined): Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? value : {};
@@ -39,11 +41,7 @@ function changedFields(before: ServiceSpec | undefined, after: ServiceSpec | und
     .map((name) => fieldNames[name] ?? name);
 }
 
-function imageOf({ spec }: Service): string {
-  const image = spec?.task?.runtime.case === 'container' ? spec.task.runtime.value.image : '';
-  return image.replace(/(sha256:\w{12})\w+$/, '$1');
-}
-
+const imageOf = ({ spec }: Service): string => containerOf(spec)?.image.replace(/(sha256:\w{12})\w+$/, '$1') ?? '';
 const replicasOf = ({ spec }: Service): bigint => (spec?.mode.case === 'replicated' ? spec.mode.value.replicas : 0n);
 const isPaused = ({ updateStatus }: Service): boolean =>
   updateStatus?.state === UpdateState.PAUSED || updateStatus?.state === UpdateState.ROLLBACK_PAUSED;

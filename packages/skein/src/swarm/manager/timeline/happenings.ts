@@ -1,8 +1,9 @@
 /** Finds the changes of the store that belong in the timeline. Pure. */
-import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State as NodeState, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
-import { isRebooting } from '../model/tasks.ts';
+import { isDown, isRebooting } from '../model/tasks.ts';
 import type { Happening } from './book.ts';
 import { deploymentOf, stackOf } from './deployments.ts';
 
@@ -34,8 +35,6 @@ function failureOf(tx: ReadTransaction, { object: task, previous }: StoreEvent<'
     Stack: stackOf(labels),
   };
 }
-
-const isDown = (node: Node | undefined): boolean => node?.status?.state === NodeState.DOWN;
 
 function nodeChangeOf({ action, object: node, previous }: StoreEvent<'node'>, now: number): Happening | undefined {
   // A node has no name before its first session.

@@ -3,5 +3,5 @@ export { checkedAuthority, nextRootCa, withoutAuthority } from './authority.ts';
 export { issuedDates } from './issued.ts';
 export { OwnCertificate } from './own-certificate.ts';
 export { RootRotation } from './root-rotation.ts';
-export { CertificateService, caService } from './service.ts';
-export { CertificateSigner } from './signer.ts';
+export { caService, nodeCaService } from './service.ts';
+export { startSigner } from './signer.ts';

@@ -9,7 +9,6 @@ import {
 import { clusterRootCa, issuerInfo } from '../../../identity/index.ts';
 import type { StoreEvent } from '../../../store/index.ts';
 import type { LoopContext, LoopTask } from '../../model/loop.ts';
-import { replaceNode } from './signer.ts';
 
 /** At most this many nodes are asked for a new certificate at a time (swarmkit ca/reconciler.go). */
 const batch = { nodes: 30, pauseMs: 3_000 } as const;
@@ -58,7 +57,7 @@ export class RootRotation implements LoopTask {
         for (const node of due) {
           const certificate = clone(CertificateSchema, node.certificate ?? create(CertificateSchema));
           certificate.status = create(IssuanceStatusSchema, { state: ROTATE });
-          replaceNode(tx, node, { certificate });
+          tx.update('node', { ...node, certificate });
         }
       });
     for (const { id } of due) this.#asked.set(id, now);

@@ -1,4 +1,5 @@
 /** Whether a swarm can move to another data path. */
+
 import { create } from '@bufbuild/protobuf';
 import { hasFeature, newObjectId, SkeinError } from '../../../../base/index.ts';
 import {
@@ -9,11 +10,12 @@ import {
   DataPathChange_Phase as Phase,
 } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, PortConfig_Protocol } from '../../../../base/swarmkit/gen/types_pb.js';
+import { allPorts } from '../../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../../store/index.ts';
 import { smallestHostMtu } from '../../addresses/index.ts';
+import { isGone } from '../../model/tasks.ts';
 import { runsSkein } from '../group/requirements.ts';
 import { currentPath, hostName, pathName, runningChange } from './paths.ts';
-import { isGone } from './phases.ts';
 import { encryptedOption, exposingNetworks, isEncrypted, markEncrypted } from './shared-networks.ts';
 
 /** New networks get no larger MTU. */
@@ -112,7 +114,7 @@ function obstacleOf(node: Node): string | undefined {
 function usersOfPort(tx: ReadTransaction, port: number): string[] {
   if (port === gossipPort) return [`the gossip uses UDP ${port}: choose another port`];
   return tx.list('service').flatMap(({ endpoint, spec }) => {
-    const isUser = [...(endpoint?.ports ?? []), ...(endpoint?.scopedPorts ?? [])].some(
+    const isUser = allPorts(endpoint).some(
       ({ protocol, publishedPort }) => protocol === PortConfig_Protocol.UDP && publishedPort === port,
     );
     return isUser ? `service ${spec?.annotations?.name} publishes UDP ${port}: choose another port` : [];

@@ -1,4 +1,5 @@
 /** When a change of the data path enters its next phase. Pure. */
+
 import { isIP } from 'node:net';
 import type { DataPathReport } from '../../../../base/swarmkit/gen/dispatcher_pb.js';
 import {
@@ -7,7 +8,7 @@ import {
   type Node,
   DataPathChange_Phase as Phase,
 } from '../../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State } from '../../../../base/swarmkit/gen/types_pb.js';
+import { isDown, isGone } from '../../model/tasks.ts';
 import { runsSkein } from '../group/requirements.ts';
 import { isReachable, keyBytes } from '../wireguard.ts';
 import { hostName } from './paths.ts';
@@ -17,9 +18,6 @@ export type Reports = ReadonlyMap<string, DataPathReport>;
 
 /** An error lists no more. */
 const mostLines = 10;
-
-/** A host that does not answer runs no containers that the others could reach. */
-export const isGone = (node: Node): boolean => isDown(node) && !node.status?.hostAnswers;
 
 /** @returns the nodes that a change waits for. A gone host learns of encrypted networks when it is back. */
 export const participants = ({ encrypts }: DataPathChange, nodes: readonly Node[]): readonly Node[] =>
@@ -86,7 +84,6 @@ function errorOf({ phase, to }: DataPathChange, { error, end }: DataPathReport):
 }
 
 const isUsable = ({ vtep, advertiseAddr }: DataPathEnd): boolean => isReachable(vtep) && isIP(advertiseAddr) !== 0;
-const isDown = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN;
 
 function troubleOf(change: DataPathChange, node: Node, reports: Reports): string {
   if (isDown(node))

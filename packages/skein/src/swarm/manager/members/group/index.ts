@@ -6,8 +6,8 @@ export { requestInvitation, requestRemoval } from './client.ts';
 export { KeyExchange } from './key-exchange.ts';
 export { LeaderWatch } from './leader-watch.ts';
 export { ManagerStatuses } from './manager-statuses.ts';
-export { managersService } from './managers-service.ts';
-export { Peers } from './peers.ts';
+export { type ManagersServiceOptions, managersService } from './managers-service.ts';
+export { Peers, type PeersOptions } from './peers.ts';
 export {
   isNotPromoted,
   joinMetadata,

@@ -60,14 +60,12 @@ export class ManagerStatuses implements Disposable {
 
   #record(): void {
     const wanted = this.#wanted();
-    const isStale = this.#store.view((tx) =>
-      tx.list('node').some(({ id, managerStatus }) => !sameStatus(managerStatus, wanted.get(id))),
-    );
-    if (!isStale) return;
+    const nodes = this.#store.view((tx) => tx.list('node'));
+    const stale = nodes.filter(({ id, managerStatus }) => !sameStatus(managerStatus, wanted.get(id)));
+    if (stale.length === 0) return;
     this.#store.update((tx) => {
-      for (const stored of tx.list('node')) {
+      for (const stored of stale) {
         const status = wanted.get(stored.id);
-        if (sameStatus(stored.managerStatus, status)) continue;
         const node = clone(NodeSchema, stored);
         if (status === undefined) delete node.managerStatus;
         else node.managerStatus = status;
@@ -83,9 +81,8 @@ export class ManagerStatuses implements Disposable {
     const { replication, peers, own } = this.#options;
     const statuses = replication.members().map(({ nodeId, reachable }): [string, ManagerStatus] => {
       const isOwn = nodeId === own.nodeId;
-      const stored = this.#store.view((tx) => tx.get('node', nodeId))?.managerStatus?.addr;
       const status = create(ManagerStatusSchema, {
-        addr: isOwn ? own.address : (peers.learnedAddress(nodeId) ?? stored ?? ''),
+        addr: isOwn ? own.address : (peers.addressOf(nodeId) ?? ''),
         leader: isOwn,
         reachability:
           isOwn || reachable ? ManagerStatus_Reachability.REACHABLE : ManagerStatus_Reachability.UNREACHABLE,

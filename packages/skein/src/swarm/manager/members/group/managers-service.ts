@@ -1,22 +1,17 @@
 import { clone } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { errorText, type Logger, RpcError, SkeinError } from '../../../../base/index.ts';
+import { errorText, RpcError, SkeinError } from '../../../../base/index.ts';
 import type { Managers } from '../../../../base/swarmkit/gen/managers_pb.js';
 import { NodeSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { ManagerKeys } from '../../../keys/index.ts';
-import type { Replication } from '../../../replication/index.ts';
 import { callerOf } from '../../port/peer.ts';
 import { unlockKeyOf } from '../unlock-key.ts';
-import type { Peers } from './peers.ts';
+import type { ManagerStatusesOptions } from './manager-statuses.ts';
 import { notPromoted } from './requirements.ts';
 
-export interface ManagersServiceOptions {
-  readonly replication: Replication;
-  readonly peers: Peers;
-  readonly own: { readonly nodeId: string; readonly address: string };
+export interface ManagersServiceOptions extends ManagerStatusesOptions {
   readonly keys: ManagerKeys;
-  readonly logger: Logger;
 }
 
 /** @returns the service with which managers join and leave. Only the leader offers it. */
@@ -44,7 +39,7 @@ export function managersService(options: ManagersServiceOptions): ServiceImpl<ty
       });
       logger.info({ node: nodeId, address }, 'a manager joins');
       const managers = invitation.managers.flatMap((id) => {
-        const known = id === own.nodeId ? own.address : (peers.learnedAddress(id) ?? addressOf(id));
+        const known = id === own.nodeId ? own.address : peers.addressOf(id);
         return known === undefined ? [] : [{ nodeId: id, address: known }];
       });
       const lock = store.view((tx) => tx.list('cluster').map(unlockKeyOf))[0];
@@ -71,8 +66,4 @@ export function managersService(options: ManagersServiceOptions): ServiceImpl<ty
       return {};
     },
   };
-
-  function addressOf(nodeId: string): string | undefined {
-    return store.view((tx) => tx.get('node', nodeId))?.managerStatus?.addr;
-  }
 }

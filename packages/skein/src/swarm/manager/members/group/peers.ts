@@ -67,9 +67,9 @@ export class Peers implements PeerNetwork {
     this.#learned.set(nodeId, address);
   }
 
-  /** @returns the address that a manager gave last; undefined if it has not connected. */
-  learnedAddress(nodeId: string): string | undefined {
-    return this.#learned.get(nodeId);
+  /** @returns the address that a manager gave last, or else the stored one. */
+  addressOf(nodeId: string): string | undefined {
+    return this.#learned.get(nodeId) ?? this.#storedAddress(nodeId);
   }
 
   learnedAddresses(): Record<string, string> {
@@ -133,9 +133,12 @@ export class Peers implements PeerNetwork {
     this.#accept(socket, [...this.#engineListeners]);
   }
 
+  #storedAddress(nodeId: string): string | undefined {
+    return this.#store?.view((tx) => tx.get('node', nodeId))?.managerStatus?.addr;
+  }
+
   async #dial(nodeId: string, protocol: string, signal: AbortSignal): Promise<TLSSocket> {
-    const stored = this.#store?.view((transaction) => transaction.get('node', nodeId))?.managerStatus?.addr;
-    const known = [this.#learned.get(nodeId), this.#options.addressInSession?.(nodeId), stored];
+    const known = [this.#learned.get(nodeId), this.#options.addressInSession?.(nodeId), this.#storedAddress(nodeId)];
     const addresses = new Set([...known, this.#suggested.get(nodeId)].filter((address) => address !== undefined));
     this.#suggested.delete(nodeId);
     let failure: unknown = new SkeinError('Unavailable', `the address of manager ${nodeId} is unknown`);

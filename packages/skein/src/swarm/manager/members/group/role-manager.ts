@@ -1,8 +1,9 @@
 import { clone } from '@bufbuild/protobuf';
-import { errorText, type Logger, retryMs, unlessAborted, Wakeup } from '../../../../base/index.ts';
+import { errorText, type Logger, retryMs, unlessAborted, withTimeout } from '../../../../base/index.ts';
 import { type Node, NodeSchema } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../../../base/swarmkit/gen/types_pb.js';
 import type { Replication } from '../../../replication/index.ts';
+import { Worker } from '../../model/worker.ts';
 
 /** Time limit for removing a manager. */
 const removalTimeoutMs = 30_000;
@@ -15,64 +16,56 @@ export class RoleManager implements AsyncDisposable {
   readonly #replication: Replication;
   readonly #ownId: string;
   readonly #logger: Logger;
-  readonly #stopping = new AbortController();
-  readonly #wakeup = new Wakeup();
-  readonly #unwatch: () => void;
-  readonly #running: Promise<void>;
+  readonly #worker: Worker;
 
   constructor(replication: Replication, ownId: string, logger: Logger) {
     this.#replication = replication;
     this.#ownId = ownId;
     this.#logger = logger;
-    this.#unwatch = replication.store.watch((events) => {
-      if (events.some(({ table }) => table === 'node')) this.#wakeup.notify();
-    });
-    this.#wakeup.notify();
-    this.#running = this.#run();
+    this.#worker = new Worker(
+      replication.store,
+      ({ table }) => table === 'node',
+      (signal) => this.#run(signal),
+    );
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#stopping.abort();
-    this.#unwatch();
-    await this.#running;
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#worker[Symbol.asyncDispose]();
   }
 
-  async #run(): Promise<void> {
-    while (await this.#wakeup.next(this.#stopping.signal)) {
-      const nodes = this.#replication.store.view((tx) => tx.list('node'));
-      // A demoted manager may be deleted before it could be removed. It must not count for majorities any longer.
-      const deleted = this.#replication.members().filter(({ nodeId }) => nodes.every(({ id }) => id !== nodeId));
-      for (const { nodeId } of deleted) await this.#attempt(nodeId, () => this.#remove(nodeId));
-      for (const node of nodes.filter((each) => this.#needsAnotherRole(each)))
-        await this.#attempt(node.id, () => this.#change(node));
-    }
+  async #run(signal: AbortSignal): Promise<void> {
+    const nodes = this.#replication.store.view((tx) => tx.list('node'));
+    // A demoted manager may be deleted before it could be removed. It must not count for majorities any longer.
+    const deleted = this.#replication.members().filter(({ nodeId }) => nodes.every(({ id }) => id !== nodeId));
+    for (const { nodeId } of deleted) await this.#attempt(nodeId, signal, () => this.#remove(nodeId, signal));
+    for (const node of nodes.filter((each) => this.#needsAnotherRole(each)))
+      await this.#attempt(node.id, signal, () => this.#change(node, signal));
   }
 
   /** Makes a change. Logs a failure and tries again later. */
-  async #attempt(nodeId: string, change: () => Promise<void>): Promise<void> {
-    if (this.#stopping.signal.aborted) return;
+  async #attempt(nodeId: string, signal: AbortSignal, change: () => Promise<void>): Promise<void> {
+    if (signal.aborted) return;
     try {
       await change();
     } catch (error) {
-      if (this.#stopping.signal.aborted) return;
+      if (signal.aborted) return;
       this.#logger.warn({ node: nodeId, error: errorText(error) }, 'failed to change the role of a node; retrying');
-      setTimeout(() => this.#wakeup.notify(), retryMs.steady).unref();
+      this.#worker.runAgainIn(retryMs.steady);
     }
   }
 
   /** Removes a manager, but not before a next leader would know why. */
-  async #remove(nodeId: string): Promise<void> {
+  async #remove(nodeId: string, signal: AbortSignal): Promise<void> {
     await this.#replication.store.settled();
-    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(removalTimeoutMs)]);
-    await this.#replication.remove(nodeId, signal);
+    await this.#replication.remove(nodeId, withTimeout(signal, removalTimeoutMs));
   }
 
-  async #change({ id, spec }: Node): Promise<void> {
+  async #change({ id, spec }: Node, signal: AbortSignal): Promise<void> {
     const role = spec?.desiredRole ?? NodeRole.WORKER;
     if (role === NodeRole.WORKER && this.#isMember(id)) {
       // The next leader removes this manager. Before it leads, this role manager has to end, so it must not wait for that.
-      if (id === this.#ownId) return unlessAborted(this.#replication.transfer(), this.#stopping.signal);
-      await this.#remove(id);
+      if (id === this.#ownId) return unlessAborted(this.#replication.transfer(), signal);
+      await this.#remove(id, signal);
     }
     this.#replication.store.update((tx) => {
       const stored = tx.get('node', id);

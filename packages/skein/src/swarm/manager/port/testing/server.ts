@@ -3,7 +3,7 @@ import type { NodeIdentity } from '../../../identity/index.ts';
 import type { Store } from '../../../store/types.ts';
 import type { RestoreWait } from '../../addresses/restore-wait.ts';
 import { commonServices } from '../../common-services.ts';
-import { LeaderServices } from '../../leader-services.ts';
+import { startLeaderServices } from '../../leader-services.ts';
 import type { ClusterLogs } from '../../sessions/logs/types.ts';
 import type { HostWitness } from '../../sessions/witness.ts';
 import type { ServerLimits } from '../limits.ts';
@@ -36,7 +36,7 @@ export async function startManagerServer(options: ManagerServerOptions): Promise
   const { store, clusterId, logger, identity } = options;
   const port = await ManagerPort.open(options);
   const { refusals } = port;
-  const leader = new LeaderServices({ ...options, nodeId: identity.nodeId, refusals });
+  const leader = startLeaderServices({ ...options, nodeId: identity.nodeId, refusals });
   port.serve(store, commonServices({ store, clusterId, logger, refusals, leader: leader.calls }));
   const close = async () => {
     await leader[Symbol.asyncDispose]();

@@ -11,14 +11,14 @@ import {
   type PublishLogsMessage,
   type SubscriptionMessage,
 } from '../../../../base/swarmkit/gen/logbroker_pb.js';
-import { NodeStatus_State } from '../../../../base/swarmkit/gen/types_pb.js';
-import { nowNanoseconds } from '../../../../base/time/timestamps.ts';
+import { nowNanoseconds, splitSeconds } from '../../../../base/time/timestamps.ts';
 import type { Store } from '../../../store/types.ts';
 import { isPrintable } from '../../members/reported.ts';
+import { isDown } from '../../model/tasks.ts';
 import { LatestCalls } from '../../port/latest-calls.ts';
 import { callerOf } from '../../port/peer.ts';
 import type { LogFilter } from './progress.ts';
-import { Subscription, timestampFromNanos } from './subscription.ts';
+import { Subscription } from './subscription.ts';
 import type { ClusterLogMessage, ClusterLogRequest, ClusterLogs } from './types.ts';
 
 /** Maximum number of concurrent readers. */
@@ -171,8 +171,7 @@ export class LogBroker implements ClusterLogs {
   }
 
   #isDown(nodeId: string): boolean {
-    const node = this.#store.view((transaction) => transaction.get('node', nodeId));
-    return node?.status?.state === NodeStatus_State.DOWN;
+    return isDown(this.#store.view((transaction) => transaction.get('node', nodeId)));
   }
 
   #disconnected(nodeId: string): void {
@@ -197,7 +196,7 @@ function newSubscription(request: ClusterLogRequest): Subscription {
     follow,
     // 0 means "from the beginning", so n lines are encoded as -n - 1.
     tail: tail === undefined ? 0n : -BigInt(tail) - 1n,
-    ...(since !== undefined && { since: timestampFromNanos(since) }),
+    ...(since !== undefined && { since: splitSeconds(since) }),
   });
   return new Subscription(selector, options);
 }

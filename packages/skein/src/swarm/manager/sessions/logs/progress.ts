@@ -1,9 +1,7 @@
-import type { Timestamp } from '@bufbuild/protobuf/wkt';
 import { type LogMessage, LogStream } from '../../../../base/swarmkit/gen/logbroker_pb.js';
+import { timestampNanoseconds } from '../../../../base/time/timestamps.ts';
 
 export type LogFilter = (message: LogMessage) => boolean;
-
-export const nanosOf = ({ seconds, nanos }: Timestamp): bigint => seconds * 1_000_000_000n + BigInt(nanos);
 
 /** A place in one stream of a task: a time in nanoseconds, and the number of lines with that time so far. */
 interface Position {
@@ -51,7 +49,7 @@ export class Progress {
       if (context === undefined || timestamp === undefined) return true;
       const stream = reported === LogStream.STDERR ? reported : LogStream.STDOUT;
       if (!call.has(context.taskId)) this.#prune(call);
-      const time = nanosOf(timestamp);
+      const time = timestampNanoseconds(timestamp);
       const position = advance(call, context.taskId, stream, time);
       const task = this.#tasks.get(context.taskId) ?? newTask(time, call);
       if (!this.#isNew(task, stream, position, call)) return false;

@@ -1,5 +1,6 @@
+import { once, setMaxListeners } from 'node:events';
 import { create } from '@bufbuild/protobuf';
-import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import { TimestampSchema } from '@bufbuild/protobuf/wkt';
 import { newObjectId, printable, RpcError, Wakeup } from '../../../../base/index.ts';
 import {
   type LogMessage,
@@ -10,10 +11,9 @@ import {
 } from '../../../../base/swarmkit/gen/logbroker_pb.js';
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
+import { splitSeconds, timestampNanoseconds } from '../../../../base/time/timestamps.ts';
 import type { ReadTransaction } from '../../../store/types.ts';
-import { type LogFilter, nanosOf, Progress } from './progress.ts';
-
-const nanosPerSecond = 1_000_000_000n;
+import { type LogFilter, Progress } from './progress.ts';
 
 /** With this much in the queue, nodes wait until the reader catches up. */
 const maxQueued = { batches: 64, bytes: 1024 * 1024 } as const;
@@ -39,10 +39,12 @@ export class Subscription {
   readonly #queue: (readonly LogMessage[])[] = [];
   #queuedBytes = 0;
   readonly #arrived = new Wakeup();
-  readonly #spaceWaiters = new Set<() => void>();
+  readonly #space = new EventTarget();
 
   constructor(selector: LogSelector, options: LogSubscriptionOptions) {
     this.#selector = selector;
+    // The calls of all nodes may wait for space.
+    setMaxListeners(0, this.#space);
     this.message = create(SubscriptionMessageSchema, { id: newObjectId(), selector, options });
   }
 
@@ -67,8 +69,9 @@ export class Subscription {
     if (progress === undefined) this.#progress.set(nodeId, new Progress(tail, now));
     const time = progress?.resumeTime();
     if (time === undefined) return this.message;
-    const isEarly = options.since !== undefined && time < nanosOf(options.since);
-    return { ...this.message, options: { ...options, tail: 0n, ...(!isEarly && { since: timestampFromNanos(time) }) } };
+    const isEarly = options.since !== undefined && time < timestampNanoseconds(options.since);
+    const since = isEarly ? options.since : create(TimestampSchema, splitSeconds(time));
+    return { ...this.message, options: { ...options, tail: 0n, since } };
   }
 
   /** @returns the filter for one PublishLogs call of a node, which drops the lines that a follower has got. */
@@ -122,17 +125,8 @@ export class Subscription {
 
   /** Queues log messages for the reader. Waits while the queue is full. */
   async push(offered: readonly LogMessage[], signal: AbortSignal, isNew = everyLine): Promise<void> {
-    while (this.#isFull() && !signal.aborted && !this.message.close) {
-      await new Promise<void>((resolve) => {
-        const done = (): void => {
-          this.#spaceWaiters.delete(done);
-          signal.removeEventListener('abort', done);
-          resolve();
-        };
-        this.#spaceWaiters.add(done);
-        signal.addEventListener('abort', done, { once: true });
-      });
-    }
+    while (this.#isFull() && !signal.aborted && !this.message.close)
+      await once(this.#space, 'free', { signal }).catch(() => {});
     if (signal.aborted || this.message.close) return;
     // The filter runs after the wait, because it counts its lines as delivered.
     const messages = offered.filter(isNew);
@@ -149,7 +143,7 @@ export class Subscription {
     for (;;) {
       for (let batch = this.#queue.shift(); batch !== undefined; batch = this.#queue.shift()) {
         this.#queuedBytes -= sizeOf(batch);
-        this.#releaseSpaceWaiters();
+        this.#space.dispatchEvent(new Event('free'));
         yield* batch;
         if (signal.aborted) return;
       }
@@ -170,21 +164,12 @@ export class Subscription {
     this.message.close = true;
     this.#queue.length = 0;
     this.#queuedBytes = 0;
-    this.#releaseSpaceWaiters();
+    this.#space.dispatchEvent(new Event('free'));
   }
 
   #isFull(): boolean {
     return this.#queue.length >= maxQueued.batches || this.#queuedBytes >= maxQueued.bytes;
   }
-
-  #releaseSpaceWaiters(): void {
-    for (const resolve of this.#spaceWaiters) resolve();
-    this.#spaceWaiters.clear();
-  }
-}
-
-export function timestampFromNanos(nanos: bigint): Timestamp {
-  return create(TimestampSchema, { seconds: nanos / nanosPerSecond, nanos: Number(nanos % nanosPerSecond) });
 }
 
 function sizeOf(messages: readonly LogMessage[]): number {
