@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { silentLogger, systemClock } from '../../base/index.ts';
+import { featurePlugin, silentLogger, systemClock } from '../../base/index.ts';
 import type { Cluster } from '../../base/swarmkit/gen/objects_pb.js';
 import { ClusterSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { EncryptionConfigSchema, EngineDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
@@ -38,7 +38,9 @@ export async function openNode(
   }: { stateDirectory?: string; leave?: () => Promise<void>; requireWireguard?: () => Promise<void> } = {},
 ): Promise<{ node: SwarmNode; executor: FakeExecutor; stateDirectory: string }> {
   const executor = new FakeExecutor();
-  executor.description.engine = create(EngineDescriptionSchema, { plugins: managerPlugins() });
+  executor.description.engine = create(EngineDescriptionSchema, {
+    plugins: [...managerPlugins(), featurePlugin('tables')],
+  });
   const node = await openSwarmNode({
     stateDirectory,
     logger: silentLogger(),
