@@ -8,7 +8,7 @@ import { clusterFacts } from './cluster.ts';
 function factsOf(tables: Readonly<Record<string, readonly unknown[]>>) {
   const store = {
     view: <T>(read: (tx: unknown) => T) =>
-      read({ list: (kind: string) => tables[kind] ?? [], findByName: () => undefined }),
+      read({ list: (kind: string) => tables[kind] ?? [], rows: () => [], findByName: () => undefined }),
   };
   return clusterFacts({ store } as unknown as Control);
 }

@@ -1,15 +1,8 @@
 import type { Clock } from '../../../base/index.ts';
 import { formatSubnet, parseSubnet } from '../../../base/network/subnet.ts';
 import type { Network, NetworkAttachment, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import {
-  isSwarmkitTable,
-  type Note,
-  type ReadTransaction,
-  type Store,
-  type StoreEvent,
-  type TableName,
-  type Tables,
-} from '../../store/index.ts';
+import type { Note, ReadTransaction, Store, StoreEvent, TableName, Tables } from '../../store/index.ts';
+import { isSwarmkitTable } from '../../store/tables.ts';
 import { createdMs, isAlive } from '../model/tasks.ts';
 import { parseVxlanIds, vxlanIdsOption } from './vxlan.ts';
 
