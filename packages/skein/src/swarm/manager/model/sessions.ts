@@ -29,8 +29,6 @@ export const silentHostPeriods = 0.3;
 export const hostPollMs = 100;
 /** The same while it has lost none. A loss ends the pause. */
 export const hostAuditMs = 10_000;
-/** The tasks of a node that is down for this long are orphaned. */
-export const orphanAfterMs = 24 * 3_600_000;
 /** Maximum number of registrations of one node within the period. */
 export const registrationLimit = { count: 3, periodMs: 8_000 } as const;
 /** Shortest time between two messages or transactions. The first change after a pause is sent at once. */

@@ -84,12 +84,8 @@ async function setUp(t: TestContext, witness?: HostWitness) {
 
 const rpc = (code: string, text: string) => `rpc error: code = ${code} desc = ${text}`;
 
-test('a node without heartbeats is DOWN after three periods, and its tasks are ORPHANED after a day', async (t) => {
-  const { clock, client, node, openSession, store, identity, failure } = await setUp(t);
-  store.update((transaction) => {
-    const status = { state: TaskState.RUNNING };
-    transaction.create('task', create(TaskSchema, { id: 't1', nodeId: identity.nodeId, status }));
-  });
+test('a node without heartbeats is DOWN after three periods', async (t) => {
+  const { clock, client, node, openSession, failure } = await setUp(t);
   const { sessionId, messages } = await openSession();
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
   await clock.advanceAsync(14_000);
@@ -106,8 +102,6 @@ test('a node without heartbeats is DOWN after three periods, and its tasks are O
   };
   assert.equal(await failure(rest()), rpc('Aborted', 'node must disconnect'));
   assert.equal(await failure(client.heartbeat({ sessionId })), rpc('NotFound', 'node not registered'));
-  await clock.advanceAsync(24 * 3_600_000);
-  assert.equal(store.view((transaction) => transaction.get('task', 't1'))?.status?.state, TaskState.ORPHANED);
 });
 
 test('a daemon that has announced its restart stays READY for two minutes, and once back has three periods again', async (t) => {

@@ -7,8 +7,6 @@ import {
   type NodeStatus,
   NodeStatus_State,
   NodeStatusSchema,
-  TaskState,
-  TaskStatusSchema,
   type Unfitness,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
@@ -16,20 +14,15 @@ import {
   gracePeriods,
   isRestarting,
   messages,
-  orphanAfterMs,
   overloadPeriods,
   restartGracePeriods,
   returnGapPeriods,
   smallSwarmNodes,
   unknownGracePeriods,
 } from '../model/sessions.ts';
-import { isOnNode } from '../model/tasks.ts';
 import type { WatchedNode } from './host-watch.ts';
 
-/**
- * Maintains the status of each Node object. UNKNOWN nodes that never connect become DOWN, and the tasks of a node that
- * stays DOWN become ORPHANED.
- */
+/** Maintains the status of each Node object. UNKNOWN nodes that never connect become DOWN. */
 export class NodeStatuses {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -66,7 +59,6 @@ export class NodeStatuses {
       const { id, status } = stored;
       if (status?.state === NodeStatus_State.DOWN) {
         if (status.message === messages.hostGone) this.#missHeartbeats(id, heartbeatPeriodMs * gracePeriods);
-        else this.#orphanLater(id);
         continue;
       }
       if (isRestarting(stored)) {
@@ -106,13 +98,11 @@ export class NodeStatuses {
     this.#set(nodeId, {}, description);
   }
 
-  /**
-   * The node does not answer and becomes DOWN. The orchestrator replaces its tasks, and they are orphaned after a day.
-   */
+  /** The node does not answer and becomes DOWN. The orchestrator replaces its tasks. */
   down(nodeId: string, message: string, hostAnswers = this.#watchesHosts): void {
     this.#set(nodeId, { state: NodeStatus_State.DOWN, message, hostAnswers });
     this.#logger.warn({ node: nodeId, message }, 'node is down');
-    this.#orphanLater(nodeId);
+    this.#cancel(nodeId);
   }
 
   /**
@@ -207,18 +197,6 @@ export class NodeStatuses {
     const restMs = this.#lastReturn + gapMs - this.#clock.elapsed();
     if (restMs <= 0) action();
     else this.#schedule(nodeId, restMs, () => this.#afterReturns(nodeId, gapMs, action));
-  }
-
-  #orphanLater(nodeId: string): void {
-    this.#after(nodeId, orphanAfterMs, () => {
-      this.#logger.warn({ node: nodeId }, 'node stays down: its tasks are orphaned');
-      this.#store.update((transaction) => {
-        for (const task of transaction.tasksByNode(nodeId).filter(isOnNode)) {
-          const status = { ...(task.status ?? create(TaskStatusSchema)), state: TaskState.ORPHANED };
-          transaction.update('task', { ...task, status });
-        }
-      });
-    });
   }
 
   #after(nodeId: string, milliseconds: number, action: () => void): void {
