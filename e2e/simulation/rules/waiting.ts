@@ -212,7 +212,9 @@ export function endedTasks(world: World): Rule {
         (each) =>
           each.troubledMs(60_000, 'network', 'wire', 'host') > 0 && (each === host || world.managers().includes(each)),
       );
-      const runs = container.state === 'running';
+      // No packet reaches a node that has lost its tunnel with its removal.
+      const isShutOut = world.read((tx) => tx.list('cluster')[0]?.wireguard && !tx.get('node', host.nodeId));
+      const runs = container.state === 'running' && !isShutOut;
       world.judge(
         'ended',
         runs && `${kernel.machine.name} resets the connections to ${container.name}, which runs`,

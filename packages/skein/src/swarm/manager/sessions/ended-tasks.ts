@@ -88,10 +88,12 @@ export class EndedTasks {
     this.#sessions.delete(id);
     const orphans = () => [...this.#orphans].filter(([, { nodeId }]) => nodeId === id);
     const until = clock.elapsed() + staleMs;
+    // The removal closes its tunnel, so its tasks are out of reach even if they run.
+    const isCutOff = store.view((tx) => tx.list('cluster').some(({ wireguard }) => wireguard));
     let silences = 0;
     do {
-      // The removal has closed its tunnel, so only its own address can answer.
-      silences = status?.addr && (await witness?.answers(status.addr)) === false ? silences + 1 : 0;
+      const answers = status?.addr ? await witness?.answers(status.addr) : undefined;
+      silences = isCutOff || answers === false ? silences + 1 : 0;
       if (silences < silentLooks) await delay(clock, pollMs, signal).catch(() => {});
       if (signal.aborted) return;
     } while (silences < silentLooks && clock.elapsed() < until && orphans().length > 0);

@@ -193,6 +193,15 @@ test('a removed host that lives keeps its tasks, also through a short silence, a
   assert.equal(host.asked, 120);
 });
 
+test('with WireGuard, the tasks of a removed host have ended although it lives', async () => {
+  await using cluster = new TestCluster();
+  const { removeNode, pass, place, task } = scene(cluster);
+  cluster.store.update((tx) => tx.update('cluster', { ...cluster.control.cluster(), wireguard: true }));
+  const ended = { [place()]: task().id };
+  removeNode();
+  assert.deepEqual(await pass(3), ended);
+});
+
 test('the tasks of a host that is switched off after its removal have ended', async () => {
   await using cluster = new TestCluster();
   const { host, removeNode, pass, place, task } = scene(cluster);
