@@ -292,3 +292,18 @@ test('a site keeps its route after a wrong port, and after a refused update with
     ['shop.example.com:8080', false],
   );
 });
+
+for (const [rounds, target] of [
+  [1, 'two'],
+  [2, 'one'],
+] as const)
+  test(`if all tasks of a young release have crashed ${rounds} times, the next one falls back to "${target}"`, async () => {
+    await using s = scene(replicas(2));
+    s.release('two');
+    for (let round = 0; round < rounds; round++) {
+      for (const { id } of s.cluster.running(s.id)) s.cluster.report(id, TaskState.FAILED);
+      s.run(6_000);
+    }
+    s.release('crash');
+    assert.equal(s.state(), `ROLLBACK_COMPLETED ${target} ${target}`);
+  });

@@ -1,4 +1,5 @@
 /** Until an update has worked, a service's previous spec is the one that works. New replicas get it, and a rollback leads to it. */
+
 import { create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
 import { RpcError } from '../../../base/index.ts';
@@ -12,6 +13,7 @@ import {
   VersionSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
+import { slotKey } from '../data/slots.ts';
 import { mayHaveRun, writesData } from '../data/update-defaults.ts';
 import { comparableSpec } from '../model/comparable-spec.ts';
 import {
@@ -54,8 +56,13 @@ function hasLoopedSinceUpdate(tx: ReadTransaction, service: Service, now: number
   const own = tx.tasksByService(service.id).filter((task) => !hasOldSpec(tx, service, task));
   const livedMs = (task: Task): number =>
     (isAlive(task) || !task.status?.timestamp ? now : timestampMs(task.status.timestamp)) - createdMs(task);
-  const crashes = own.filter((task) => stateOf(task) === TaskState.FAILED).length;
-  return crashes >= 2 && own.every((task) => livedMs(task) < recoveredMs) && !writesData(tx, service);
+  // A host that loses its power ends the tasks of several slots, but each only once.
+  const crashed = own.filter((task) => stateOf(task) === TaskState.FAILED).map((task) => slotKey(service, task));
+  return (
+    new Set(crashed).size < crashed.length &&
+    own.every((task) => livedMs(task) < recoveredMs) &&
+    !writesData(tx, service)
+  );
 }
 
 /** @returns the service as a new replica gets it. */
