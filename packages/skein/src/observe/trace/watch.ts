@@ -6,6 +6,7 @@
 import {
   NetworkNamespace,
   Nftables,
+  NftablesError,
   PacketSocket,
   PacketTrace,
   type PacketTraceStep,
@@ -154,7 +155,7 @@ function rulesIn(where: Drop['where'], nft: Nftables, steps: readonly PacketTrac
   return [...distinct.values()].map(({ family, table: name, chain, handle, kind }) => {
     const place = `table ${family} ${name}, chain ${chain}`;
     if (kind === 'policy') return { where, way: 'unknown', rule: place, text: 'policy drop' };
-    const listing = nft.runText(`list chain ${family} ${name} ${chain}`).split('\n');
+    const listing = listChain(nft, `${family} ${name} ${chain}`).split('\n');
     const line = listing.find((each) => each.endsWith(`# handle ${handle}`)) ?? '';
     const text = line
       .replace(/ # handle \d+$/, '')
@@ -162,4 +163,14 @@ function rulesIn(where: Drop['where'], nft: Nftables, steps: readonly PacketTrac
       .trim();
     return { where, way: 'unknown', rule: `${place}, handle ${handle}`, text };
   });
+}
+
+/** The chain may have gone since it met the packet, as that of waiting connections does. The rule then has no text. */
+function listChain(nft: Nftables, chain: string): string {
+  try {
+    return nft.runText(`list chain ${chain}`);
+  } catch (error) {
+    if (error instanceof NftablesError && error.code === 'ENOENT') return '';
+    throw error;
+  }
 }
