@@ -17,7 +17,7 @@ const countMs = { least: 1_000, most: 5_000 } as const;
 /** Each one exchanges the whole list of members. */
 const mostJoins = 8;
 
-/** What does not pass between each node and this one. */
+/** By node: the kind of packets that gets lost on the way there, such as `UDP 7946`. */
 type Lost = Map<DataPathEnd, string>;
 
 export interface ProofOptions {

@@ -24,7 +24,7 @@ export function noticeRestore(directory: string, isForced: boolean): { forget():
 
 /**
  * Call it when the manager has stopped. Keep the result where no backup and no image of the disk has it, and only until the next start.
- * @returns undefined if there is no store, or if it is a copy that no manager has noticed yet.
+ * @returns the digest of the store. A missing store has none, and neither has a copy that no manager has opened yet.
  */
 export async function digestOfLatest(directory: string): Promise<string | undefined> {
   return existsSync(storePath(directory)) && !isUnpacked(directory) ? await digestOf(directory) : undefined;
